@@ -154,7 +154,7 @@ tests:
     input_series:
       - {series: 'holdfast_topic_unroutable_total{topic="old"}', values: 7x6}
       - {series: 'holdfast_topic_unroutable_total{topic="celeryev"}', values: 0+1x6}
-      - {series: 'holdfast_topic_unroutable_total{topic="shop.reply.celery.pidbox"}', values: 0+1x6}
+      - {series: 'holdfast_topic_unroutable_total{topic="shop~celery.pidbox"}', values: 0+1x6}
       - {series: 'holdfast_builtin_unroutable_total{topic="amq.default"}', values: 0+1x6}
     alert_rule_test:
       - eval_time: 6m

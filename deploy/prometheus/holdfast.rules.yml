@@ -285,7 +285,7 @@ groups:
 
       # Celery broadcasts its events and control messages whether or not anybody listens.
       - alert: HoldfastMessagesUnroutable
-        expr: sum by (topic) (increase(holdfast_topic_unroutable_total{topic!~"(.+[.])?(celeryev|celery[.]pidbox)"}[5m])) > 0 or sum by (topic) (increase(holdfast_builtin_unroutable_total[5m])) > 0
+        expr: sum by (topic) (increase(holdfast_topic_unroutable_total{topic!~"(.+[.~])?(celeryev|celery[.]pidbox)"}[5m])) > 0 or sum by (topic) (increase(holdfast_builtin_unroutable_total[5m])) > 0
         labels: {severity: info}
         annotations:
           summary: Messages to the exchange {{ $labels.topic }} reach no queue

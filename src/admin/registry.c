@@ -43,15 +43,14 @@ static const struct queue *
 find_original(const struct command *command, const char *name, bool is_topic)
 {
     char stored[STORED_NAME_BYTES + 1];
-    struct slice rest = slice_from_text(name), host = slice_of(name, strcspn(name, "."));
-    if (host.size == 0 || host.size > VIRTUAL_HOST_BYTES || rest.size <= ORIGINAL_NAME_BYTES)
-        host.size = 0; /* The stored name is the same for every division. */
-    else
-        rest = slice_from_text(name + host.size + 1);
-    if (rest.size > ORIGINAL_NAME_BYTES)
+    struct hosted_name parts = virtual_host_split(slice_from_text(name));
+    if (parts.host.size == 0 || name_is_topic(slice_from_text(name)) ||
+        parts.host.size > VIRTUAL_HOST_BYTES)
+        parts = (struct hosted_name){slice_from_text(""), slice_from_text(name)};
+    if (parts.name.size > ORIGINAL_NAME_BYTES)
         return NULL;
     const struct queue *q = state_queue_by_name(
-        command_state(command), virtual_host_store_name(host, rest, is_topic, stored));
+        command_state(command), virtual_host_store_name(parts.host, parts.name, is_topic, stored));
     return q != NULL && caller_has(command, ACCESS_ANY, q->name) ? q : NULL;
 }
 

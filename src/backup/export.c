@@ -46,14 +46,21 @@ static const enum setting_id ACTIVE_SETTINGS[] = {
 
 /* A copy lacks these attributes. Those with "x-" are the declared forms of ACTIVE_SETTINGS. */
 static const char *const ACTIVE_ATTRIBUTES[] = {
-    METADATA_FORWARD_EXCHANGE, METADATA_FORWARD_PREFIX,
-    METADATA_FORWARD_KEY,      METADATA_ALTERNATE,
-    METADATA_ALTERNATE_TOPIC,  METADATA_ROUTE_CREATOR,
-    METADATA_AUTO_DELETE,      METADATA_EXPIRES_MS,
-    "x-message-ttl",           "x-max-length",
-    "x-max-length-bytes",      "x-overflow",
-    METADATA_POLICY_NAME,      METADATA_OPERATOR_POLICY_NAME,
-    METADATA_SKIPPED_POLICY,   METADATA_KEEPS_POLICY,
+    METADATA_FORWARD_EXCHANGE,
+    METADATA_FORWARD_KEY,
+    METADATA_ALTERNATE,
+    METADATA_ALTERNATE_TOPIC,
+    METADATA_ROUTE_CREATOR,
+    METADATA_AUTO_DELETE,
+    METADATA_EXPIRES_MS,
+    "x-message-ttl",
+    "x-max-length",
+    "x-max-length-bytes",
+    "x-overflow",
+    METADATA_POLICY_NAME,
+    METADATA_OPERATOR_POLICY_NAME,
+    METADATA_SKIPPED_POLICY,
+    METADATA_KEEPS_POLICY,
 };
 
 struct exporter {
@@ -649,7 +656,7 @@ deactivate(const struct queue *q, struct import_queue *out, struct bytes *map)
         entry.name = slice_from_text(ACTIVE_ATTRIBUTES[i]);
         metadata_edit(map, &entry, true);
     }
-    if (metadata_has(out->metadata, METADATA_HOST))
+    if (metadata_has(out->metadata, METADATA_IS_DECLARED))
         metadata_edit(map,
                       &(struct metadata_entry){METADATA_ATTRIBUTE,
                                                slice_from_text(METADATA_IS_COPY),

@@ -1,11 +1,12 @@
 /* Defines the names of the queues and topics that the broker creates for AMQP links
  * (decision "temporary queues"). Clients and operators cannot create a queue or topic with such a
- * name, so the name alone tells every node and thread which rules apply. The functions take stored
- * names (base/topic_name.h), and any thread may call them. */
+ * name, so the name alone tells every node and thread which rules apply. Each such object belongs to
+ * the virtual host of its link. The functions take stored names (base/text/virtual_host.h), and any
+ * thread may call them. */
 #ifndef HF_BASE_RESERVED_NAME_H
 #define HF_BASE_RESERVED_NAME_H
 
-#include "base/topic_name.h"
+#include "base/text/virtual_host.h"
 
 #define RESERVED_PREFIX        "_amqp."
 #define TEMPORARY_QUEUE_PREFIX RESERVED_PREFIX "temp."
@@ -17,29 +18,31 @@
 static inline bool
 name_is_reserved(struct slice name)
 {
-    return slice_begins_with(name_plain(name), RESERVED_PREFIX);
+    return slice_begins_with(virtual_host_split(name).name, RESERVED_PREFIX);
 }
 
 /* Returns true for a temporary queue or temporary topic. */
 static inline bool
 name_is_temporary(struct slice name)
 {
-    return slice_begins_with(name, TEMPORARY_QUEUE_PREFIX) ||
-           slice_begins_with(name, TOPIC_NAME_PREFIX TEMPORARY_TOPIC_PREFIX);
+    return slice_begins_with(virtual_host_split(name).name,
+                             name_is_topic(name) ? TEMPORARY_TOPIC_PREFIX : TEMPORARY_QUEUE_PREFIX);
 }
 
 /* Returns true for the queue of a durable subscriber. */
 static inline bool
 name_is_durable(struct slice name)
 {
-    return slice_begins_with(name, DURABLE_PREFIX);
+    return !name_is_topic(name) && slice_begins_with(virtual_host_split(name).name, DURABLE_PREFIX);
 }
 
 /* Returns true for the queue of a durable or non-durable subscriber. */
 static inline bool
 name_is_subscriber(struct slice name)
 {
-    return slice_begins_with(name, SUBSCRIBER_PREFIX) || name_is_durable(name);
+    return name_is_durable(name) ||
+           (!name_is_topic(name) &&
+            slice_begins_with(virtual_host_split(name).name, SUBSCRIBER_PREFIX));
 }
 
 /* What a queue or topic exists for. Only names that do not denote an object yet need the functions

@@ -18,7 +18,7 @@
  * cannot hold the size of a stored name. */
 #define STORED_NAME_BYTES       (TOPIC_NAME_PREFIX_BYTES + TOPIC_NAME_BYTES)
 
-/* Returns true if a plain name may contain this byte. */
+/* Returns true if a virtual host, or a name within a host, may contain this byte. */
 static inline bool
 name_allows_byte(uint8_t c)
 {
@@ -50,17 +50,6 @@ name_plain(struct slice name)
     return name_is_topic(name)
                ? slice_of(name.data + TOPIC_NAME_PREFIX_BYTES, name.size - TOPIC_NAME_PREFIX_BYTES)
                : name;
-}
-
-/* Works like name_plain(), and also removes the prefix of the name's virtual host
- * (base/text/virtual_host.h). */
-static inline struct slice
-name_without_host(struct slice name, struct slice host)
-{
-    struct slice plain = name_plain(name);
-    bool has_prefix = host.size > 0 && plain.size > host.size && plain.data[host.size] == '.' &&
-                      memcmp(plain.data, host.data, host.size) == 0;
-    return has_prefix ? slice_of(plain.data + host.size + 1, plain.size - host.size - 1) : plain;
 }
 
 /* Works like name_plain() for a name that ends with a NUL byte. */

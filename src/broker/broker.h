@@ -138,7 +138,7 @@ struct queue_spec {
  * Returns ST_NOTLEADER, ST_EXISTS, ST_RANGE if there are too many queues, or ST_FULL if the disks
  * are full. Returns ST_DENIED if the current actor (broker/core/audit.h), which becomes the owner,
  * has reached its max-queues, and ST_NOMEM if it has no memory for a queue. Returns ST_INVALID
- * unless the name has 1 to 120 characters from A-Z, a-z, 0-9, '-', '_' and '.'. */
+ * unless virtual_host_allows_name() accepts the name. */
 enum status
 broker_create_queue(struct broker *b, const struct queue_spec *spec, uint64_t *ret_batch) MUST_USE;
 /* Sets the default settings for queues that clients create, by copying SETTING_COUNT

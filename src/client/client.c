@@ -186,7 +186,7 @@ int
 client_check_queue(const char *name, struct holdfast_error *error)
 {
     static const char letters[] =
-        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-~";
     if (name == NULL)
         return 0;
     const char *plain = name_plain_text(name);
@@ -195,7 +195,7 @@ client_check_queue(const char *name, struct holdfast_error *error)
         return 0;
     return client_fail(error, HOLDFAST_INVALID,
                        "'%.200s' is not a valid name: use 1 to %d letters, digits, "
-                       "hyphens, underscores or periods",
+                       "hyphens, underscores or periods, which may follow VHOST~",
                        name, TOPIC_NAME_BYTES);
 }
 

@@ -108,7 +108,7 @@ function openNewKeyDialog() {
         field(
           "Queues and topics",
           { name: "patterns", required: true },
-          "Separate names with spaces. orders* matches names that start with orders, and * matches all names.",
+          "Separate names with spaces. orders* matches names that start with orders, shop~* the virtual host shop, and * all names.",
         ),
         h("fieldset", h("legend", "Permissions"), Object.entries(PERMISSIONS).map(checkbox)),
         expiryField({ value: "never" }),

@@ -1,7 +1,7 @@
 // The client for the admin API of the node that served this page (see holdfast-admin(7)). This module also checks the
 // permissions of the signed-in access key.
 import { selectedKey, storedKey } from "./credentials.js";
-import { SECOND, sentence, splitName } from "./format.js";
+import { SECOND, sentence, splitHost, splitName } from "./format.js";
 
 const REQUEST_TIMEOUT = 15 * SECOND; // longer than a node waits for a reply from the leader
 const EXIT_REFUSED = 7;
@@ -63,11 +63,18 @@ function patternsWith(wanted) {
  * the controls to show. The server enforces the permissions. The name of a topic must come from topicName().
  */
 export function may(name, ...permissions) {
-  const [scope, plain] = splitName(name);
+  const [[scope], [host, rest]] = [splitName(name), splitHost(name)];
+  function covers(pattern) {
+    const [ruleHost, own] = splitHost(pattern);
+    if (pattern === "*") return true;
+    return ruleHost === host && (own.endsWith("*") ? rest.startsWith(own.slice(0, -1)) : rest === own);
+  }
   return patternsWith(permissions)
     .map(splitName)
-    .filter(([only]) => !only || only === (scope ?? "queues"))
-    .some(([, pattern]) => (pattern.endsWith("*") ? plain.startsWith(pattern.slice(0, -1)) : plain === pattern));
+    .some(
+      ([only, pattern]) =>
+        (!only || only === (scope ?? "queues")) && (name === "*" ? pattern === "*" : covers(pattern)),
+    );
 }
 
 export const maySee = (name) => may(name, "monitor", "inspect", "manage", "admin");

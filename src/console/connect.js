@@ -1,6 +1,7 @@
 // Shows the connection code for a queue, subscription or topic.
 import { runCommand } from "./api.js";
 import { h } from "./dom.js";
+import { splitHost } from "./format.js";
 import { buttonRow, closeButton, copyButton, localButton } from "./parts.js";
 import { draw, openDialog } from "./screen.js";
 import { CLIENT_NAMES, snippet } from "./snippets.js";
@@ -39,9 +40,13 @@ const singleNodeNote = (otherUrls) =>
   );
 
 /** Returns the connection code with a tab for each client. addresses is the result of loadAddresses(). */
-export function connectionCode(name, kind, addresses) {
+export function connectionCode(name, kind, addresses, originalName) {
+  const [vhost, localName] = splitHost(name);
   const target = {
     name,
+    vhost,
+    localName,
+    originalName: originalName ?? localName,
     addresses: Object.fromEntries(addresses.listeners.map((listener) => [listener.key, listener.addresses])),
     publishes: ["queue", "topic"].includes(kind),
     consumes: kind !== "topic",
@@ -61,12 +66,12 @@ export function connectionCode(name, kind, addresses) {
   ];
 }
 
-export function openConnectDialog(name, kind) {
+export function openConnectDialog(name, kind, originalName) {
   openDialog({
     title: `Connect to ${name}`,
     load: loadAddresses,
     view: (addresses) => [
-      addresses && connectionCode(name, kind, addresses),
+      addresses && connectionCode(name, kind, addresses, originalName),
       buttonRow(closeButton("Close", { autofocus: true })),
     ],
   });

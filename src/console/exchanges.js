@@ -1,7 +1,7 @@
 // The dialogs that create exchanges and bindings. They take the names that AMQP 0-9-1 clients use.
 import { runCommand, may, mayAdministerCluster, maySee, maySomewhere } from "./api.js";
 import { h } from "./dom.js";
-import { route, topicName } from "./format.js";
+import { route, splitHost, topicName } from "./format.js";
 import { button, checkField, field, form, selectField } from "./parts.js";
 import { closeDialog, openDialog, showToast } from "./screen.js";
 
@@ -76,7 +76,7 @@ export const newBindingButton = ({ topic, vhost, original_name: source }) =>
   button("New binding", () => openNewBindingDialog({ vhost, source }));
 
 /** Returns the button of a queue's screen, if the key may bind that queue. */
-export const bindToExchangeButton = ({ queue, kind, vhost = "/", original_name: destination = queue }) =>
+export const bindToExchangeButton = ({ queue, kind, vhost = "/", original_name: destination = splitHost(queue)[1] }) =>
   kind === "queue" &&
   (may(queue, "publish", "consume") || mayAdministerCluster()) &&
   button("Bind to an exchange", () => openNewBindingDialog({ vhost, destination }));

@@ -55,6 +55,12 @@ export const topicName = (name) => `topics/${name}`;
 /** Splits a name or pattern into "queues", "topics" or undefined, and the rest after the slash. */
 export const splitName = (name) => /^(?:(queues|topics)\/)?(.*)$/s.exec(name).slice(1);
 
+/** Splits a stored name or a pattern into its virtual host, which is "/" for the default host, and the rest. */
+export function splitHost(name) {
+  const [, host, rest] = /^(?:([^~]*)~)?(.*)$/s.exec(splitName(name)[1]);
+  return [host || "/", rest];
+}
+
 /** Returns the parts of a route that identify a queue or topic, such as ["topic", "news"] for "topics/news". */
 export function targetParts(name) {
   const [scope, plain] = splitName(name);

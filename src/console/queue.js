@@ -143,7 +143,7 @@ function setupButtons(queue) {
   const { queue: name, kind } = queue;
   return h(
     "p.quick",
-    localButton("Connect", () => openConnectDialog(name, kind)),
+    localButton("Connect", () => openConnectDialog(name, kind, queue.original_name)),
     kind !== "dlq" && [
       may(name, "publish") && button("Send a test message", () => openTestMessageDialog(name)),
       newScheduleButton(name),
@@ -209,7 +209,11 @@ export function queueScreen(name) {
       : section("Messages", null, h("p.empty", "You need the inspect or manage permission to view messages."));
     const activity =
       isUnused(queue) && dead.total === 0
-        ? section("Connect a client", null, h("div.column", connectionCode(name, queue.kind, addresses)))
+        ? section(
+            "Connect a client",
+            null,
+            h("div.column", connectionCode(name, queue.kind, addresses, queue.original_name)),
+          )
         : h("section", queueCharts(queue, !dead.holder));
     return h(
       "div.split.queue",

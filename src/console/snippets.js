@@ -1,7 +1,8 @@
 // The connection code for a queue, subscription or topic. tests/console runs these programs.
 //
-// A target is { name, addresses, publishes, consumes }. addresses maps the configuration key of each listener to a list
-// of HOST:PORT. Names consist of letters, digits, hyphens, underscores and dots, so they need no escaping.
+// A target is { name, vhost, localName, originalName, addresses, publishes, consumes }. addresses maps the configuration
+// key of each listener to a list of HOST:PORT. localName is the stored name without its virtual host. Only originalName,
+// by which AMQP 0-9-1 clients know the target, can have characters that need escaping.
 
 const lines = (...parts) =>
   parts
@@ -92,8 +93,9 @@ const sqsEnvironment = (target, url) =>
   );
 
 function amqp(target, url) {
-  const { name, publishes, consumes } = target;
-  const address = `${handle(target)}s/${name}`;
+  const { vhost, localName, publishes, consumes } = target;
+  const address = `${handle(target)}s/${localName}`;
+  const inHost = vhost === "/" ? "" : `, virtual_host="vhost:${vhost}", sni="${new URL(url).hostname}"`;
   return lines(
     "import os",
     "from proton import Message, SSLDomain",
@@ -104,7 +106,7 @@ function amqp(target, url) {
     "tls.set_peer_authentication(SSLDomain.VERIFY_PEER_NAME)",
     'user, password = os.environ["HOLDFAST_ACCESS_KEY"].split(":", 1)',
     `url = "${url}"`,
-    "connection = BlockingConnection(url, ssl_domain=tls, user=user, password=password)",
+    `connection = BlockingConnection(url, ssl_domain=tls, user=user, password=password${inHost})`,
     publishes && `connection.create_sender("${address}").send(Message('{"hello": "world"}', durable=True))`,
     consumes
       ? [
@@ -118,8 +120,7 @@ function amqp(target, url) {
   );
 }
 
-// A stored name reaches its queue or exchange from the default virtual host, whichever host has declared it.
-const amqp091 = ({ name, publishes, consumes }) =>
+const amqp091 = ({ originalName, publishes, consumes }) =>
   lines(
     'import { connect } from "amqplib";',
     "",
@@ -128,15 +129,15 @@ const amqp091 = ({ name, publishes, consumes }) =>
     publishes && [
       `const body = Buffer.from('{"hello": "world"}');`,
       consumes
-        ? `channel.sendToQueue("${name}", body, { persistent: true });`
-        : `channel.publish("${name}", "my.routing.key", body, { persistent: true });`,
+        ? `channel.sendToQueue(${JSON.stringify(originalName)}, body, { persistent: true });`
+        : `channel.publish(${JSON.stringify(originalName)}, "my.routing.key", body, { persistent: true });`,
       "await channel.waitForConfirms();",
     ],
     consumes
       ? [
           "",
           "await channel.prefetch(4);",
-          `await channel.consume("${name}", (message) => {`,
+          `await channel.consume(${JSON.stringify(originalName)}, (message) => {`,
           "  console.log(message.content.toString());",
           "  channel.ack(message);",
           "});",
@@ -147,7 +148,7 @@ const amqp091 = ({ name, publishes, consumes }) =>
 const amqp091Environment = (target, url) =>
   lines(
     keyCommand(target),
-    `export AMQP_URL=${url.replace("//", "//my-app:SECRET@")}`,
+    `export AMQP_URL=${url.replace("//", "//my-app:SECRET@")}${target.vhost === "/" ? "" : `/${target.vhost}`}`,
     "export NODE_EXTRA_CA_CERTS=ca.pem",
   );
 

@@ -175,7 +175,7 @@ export function topicScreen(name) {
           exchangeBadge(topic),
           storedName(name, topic.original_name),
         ),
-        localButton("Connect", () => openConnectDialog(name, "topic")),
+        localButton("Connect", () => openConnectDialog(name, "topic", topic.original_name)),
         may(topicName(name), "publish") &&
           button("Send a test message", () => openTestMessageDialog(name, { isTopic: true, isExchange })),
         newScheduleButton(topicName(name)),

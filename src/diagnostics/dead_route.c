@@ -16,7 +16,7 @@ static void
 put_exchange(struct bytes *out, const struct queue *q)
 {
     struct forward_target t;
-    (void)forward_target_get(metadata_slice(q->metadata), &t);
+    (void)forward_target_get(q->name, metadata_slice(q->metadata), &t);
     if (t.exchange.size == 0 && !t.has_key) {
         bytes_put_text(out, "goes to the queue that its routing key names");
         return;
@@ -34,8 +34,8 @@ put_missing(struct bytes *out, const struct queue *q)
 {
     struct forward_target t;
     char name[STORED_NAME_BYTES + 1];
-    if (forward_target_get(metadata_slice(q->metadata), &t) && !forward_target_is_by_key(&t) &&
-        routing_standard_type(t.exchange) == ROUTING_NONE &&
+    if (forward_target_get(q->name, metadata_slice(q->metadata), &t) &&
+        !forward_target_is_by_key(&t) && routing_standard_type(t.exchange) == ROUTING_NONE &&
         state_queue_by_name(q->state, forward_target_name(&t, name)) == NULL)
         bytes_printf(out, " The %s %s does not exist.", t.exchange.size > 0 ? "exchange" : "queue",
                      name_plain_text(name));

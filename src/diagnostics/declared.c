@@ -19,7 +19,7 @@ static const char *const FLAGS[] = {METADATA_DURABLE, METADATA_EXCLUSIVE, METADA
 bool
 declared_exists(const struct queue *q)
 {
-    return q != NULL && metadata_has(metadata_slice(q->metadata), METADATA_HOST);
+    return q != NULL && metadata_has(metadata_slice(q->metadata), METADATA_IS_DECLARED);
 }
 
 bool
@@ -32,6 +32,12 @@ struct slice
 declared_name(const struct queue *q)
 {
     return metadata_original_name(metadata_slice(q->metadata), slice_from_text(q->name));
+}
+
+static struct slice
+host_text(const struct queue *q)
+{
+    return virtual_host_text(virtual_host_of(q->name));
 }
 
 void
@@ -111,7 +117,7 @@ declared_put(struct json_writer *w, const struct queue *q)
     if (!declared_exists(q))
         return;
     json_object_begin(w, "declaration");
-    put_attribute(w, map, METADATA_HOST);
+    json_put_text(w, "vhost", host_text(q));
     declared_put_text(w, "name", declared_name(q));
     put_attribute(w, map, METADATA_ROUTING_TYPE);
     for (const char *const *flag = FLAGS; *flag != NULL; flag++)
@@ -120,7 +126,7 @@ declared_put(struct json_writer *w, const struct queue *q)
     /* The type is stated if neither the arguments nor the host's default give it. */
     if (is_quorum(map)
             ? matches_any_type(map)
-            : q->topic == NULL && policy_defaults_to_quorum(q->state, metadata_host(map)))
+            : q->topic == NULL && policy_defaults_to_quorum(q->state, virtual_host_of(q->name)))
         json_put_string(w, "type", is_quorum(map) ? "quorum" : "classic");
     put_declared_arguments(w, "arguments", map, NULL);
     json_object_end(w);
@@ -142,9 +148,10 @@ declared_put_summary(struct json_writer *w, const struct queue *q)
     struct slice map = metadata_slice(q->metadata);
     if (declared_is_temporary(q))
         json_put_bool(w, "temporary", true);
+    if (declared_exists(q) || virtual_host_of(q->name).size > 0)
+        json_put_text(w, "vhost", host_text(q));
     if (!declared_exists(q))
         return;
-    json_put_text(w, "vhost", metadata_attribute(map, METADATA_HOST));
     json_put_text(w, "original_name", declared_name(q));
     if (!topic_is_exchange(q))
         return;
@@ -203,7 +210,7 @@ declared_describe(struct bytes *out, const struct queue *q)
     if (!declared_exists(q))
         return;
     put_quoted(out, "\ndeclared as ", declared_name(q));
-    put_quoted(out, " in vhost ", metadata_attribute(map, METADATA_HOST));
+    put_quoted(out, " in vhost ", host_text(q));
     if (topic_is_exchange(q))
         put_quoted(out, ", exchange of type ", metadata_attribute(map, METADATA_ROUTING_TYPE));
     for (const char *const *flag = FLAGS; *flag != NULL; flag++)

@@ -23,7 +23,8 @@ void declared_put(struct json_writer *w, const struct queue *q);
  * RabbitMQ 4, a queue always has its type among them. */
 void declared_put_arguments(struct json_writer *w, const struct queue *q);
 /* If q has a declaration, writes "vhost" and "original_name", and the type and the counter of
- * unroutable messages of an exchange. Writes "temporary" if declared_is_temporary(). */
+ * unroutable messages of an exchange. Any other object outside the default host gets "vhost" too.
+ * Writes "temporary" if declared_is_temporary(). */
 void declared_put_summary(struct json_writer *w, const struct queue *q);
 /* Writes the original name of q, which may be NULL, if it differs from the stored name. */
 void declared_put_alias(struct json_writer *w, const char *key, const struct queue *q);

@@ -2,6 +2,7 @@
 #include "diagnostics/policies.h"
 
 #include "base/text/printable.h"
+#include "base/text/virtual_host.h"
 #include "broker/manage/declare.h"
 #include "rpc/declaration.h"
 #include "rpc/policy_keys.h"
@@ -17,12 +18,6 @@ static const struct {
     [POLICY_OF_OPERATOR] = {METADATA_OPERATOR_POLICY_NAME, "operator_policy", "operator policy",
                             "operator_policy"},
 };
-
-struct slice
-policy_host_name(struct slice host)
-{
-    return host.size > 0 ? host : slice_from_text("/");
-}
 
 const char *
 policy_scope_name(enum policy_scope scope)
@@ -52,7 +47,7 @@ policy_put_definition(struct json_writer *w, const struct record_policy *f)
 void
 policy_put_members(struct json_writer *w, const struct record_policy *f)
 {
-    json_put_text(w, f->kind == POLICY_OF_HOST ? "name" : "vhost", policy_host_name(f->host));
+    json_put_text(w, f->kind == POLICY_OF_HOST ? "name" : "vhost", virtual_host_text(f->host));
     if (f->kind != POLICY_OF_HOST)
         json_put_text(w, "name", f->name);
     policy_put_definition(w, f);
@@ -71,8 +66,8 @@ static const struct json_node *
 definition_of(const struct queue *q, enum policy_kind kind)
 {
     static const struct json_node none;
-    const struct stored_policy *p = policy_find(
-        q->state, kind, metadata_host(metadata_slice(q->metadata)), applied_name(q, kind));
+    const struct stored_policy *p =
+        policy_find(q->state, kind, virtual_host_of(q->name), applied_name(q, kind));
     if (p == NULL)
         return &none;
     policy_parse(q->state, p);

@@ -4,8 +4,6 @@
 
 #include "queue/policy.h"
 
-/* Returns the name of a host as clients write it. `host` is empty for the default host. */
-struct slice policy_host_name(struct slice host);
 /* Returns the static name of a value of apply-to. */
 const char *policy_scope_name(enum policy_scope scope);
 

@@ -10,31 +10,31 @@
 #include "queue/metadata_fields.h"
 
 #define METADATA_FORWARD_EXCHANGE "deadLetterExchange"
-#define METADATA_FORWARD_PREFIX   "deadLetterPrefix"
 #define METADATA_FORWARD_KEY      "deadLetterRoutingKey"
 /* Exists if the declaration has asked for a delivery limit. See queue_dead_route(). */
 #define METADATA_DELIVERY_LIMIT   "deliveryLimit"
 
 /* Each text has at most 255 bytes of UTF-8. */
 struct forward_target {
-    struct slice prefix;   /* The name prefix of the virtual host. */
+    struct slice host;     /* The virtual host of the queue, which the route never leaves. */
     struct slice exchange; /* The original name. If it is empty, the routing key names a queue. */
     struct slice key;
     bool has_key; /* If false, each message keeps its own routing key. */
 };
 
-/* Stores the target, which borrows from the map, in *ret. Returns false if there is no valid one. */
+/* Stores the target of the queue with this stored name and metadata in *ret, which borrows from both.
+ * Returns false if there is no valid one. */
 static inline bool
-forward_target_get(struct slice map, struct forward_target *ret)
+forward_target_get(const char *queue, struct slice map, struct forward_target *ret)
 {
     *ret = (struct forward_target){.has_key = false};
     if (!metadata_find(map, METADATA_ATTRIBUTE, slice_from_text(METADATA_FORWARD_EXCHANGE),
                        &ret->exchange))
         return false;
-    ret->prefix = metadata_attribute(map, METADATA_FORWARD_PREFIX);
+    ret->host = virtual_host_of(queue);
     ret->has_key =
         metadata_find(map, METADATA_ATTRIBUTE, slice_from_text(METADATA_FORWARD_KEY), &ret->key);
-    return ret->prefix.size <= VIRTUAL_HOST_BYTES + 1 && ret->exchange.size <= UINT8_MAX &&
+    return ret->host.size <= VIRTUAL_HOST_BYTES && ret->exchange.size <= UINT8_MAX &&
            ret->key.size <= UINT8_MAX;
 }
 
@@ -45,21 +45,13 @@ forward_target_is_by_key(const struct forward_target *t)
     return t->exchange.size == 0 && !t->has_key;
 }
 
-/* Returns the virtual host, which is empty for the default one. */
-static inline struct slice
-forward_target_host(const struct forward_target *t)
-{
-    return t->prefix.size == 0 ? slice_from_text("") : slice_of(t->prefix.data, t->prefix.size - 1);
-}
-
 /* Writes the stored name of the target's topic to `out`, or that of the queue which t->key names if
  * the exchange is the default one. Returns the name, which is followed by a NUL byte. */
 static inline struct slice
 forward_target_name(const struct forward_target *t, char out[STORED_NAME_BYTES + 1])
 {
-    struct slice host = forward_target_host(t);
     bool is_topic = t->exchange.size > 0;
-    return virtual_host_store_name(host, is_topic ? t->exchange : t->key, is_topic, out);
+    return virtual_host_store_name(t->host, is_topic ? t->exchange : t->key, is_topic, out);
 }
 
 #endif

@@ -89,7 +89,7 @@ bool
 queue_forwards(const struct queue *q)
 {
     struct forward_target target;
-    return q->metadata != NULL && forward_target_get(blob_slice(q->metadata), &target);
+    return q->metadata != NULL && forward_target_get(q->name, blob_slice(q->metadata), &target);
 }
 
 uint64_t

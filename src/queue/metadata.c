@@ -84,7 +84,7 @@ bool
 metadata_is_transient(struct slice map, struct slice stored_name)
 {
     uint64_t expires_ms = metadata_number(map, METADATA_EXPIRES_MS);
-    return slice_begins_with(stored_name, SUBSCRIBER_PREFIX) ||
+    return name_purpose(stored_name) == PURPOSE_SUBSCRIBER ||
            metadata_has(map, METADATA_CONNECTION) || metadata_has(map, METADATA_AUTO_DELETE) ||
            (expires_ms > 0 && expires_ms <= TRANSIENT_EXPIRES_MAX_MS);
 }

@@ -58,9 +58,8 @@
  * of its messages then do not run, because they were meant to forward the messages. */
 #define METADATA_STOPS_TTL "timeToLiveStopped"
 
-/* The attributes of a declaration (rpc/declaration.h). A flag is "true" or absent. Exactly the
- * declared queues and topics have METADATA_HOST, which is "/" for the default host. */
-#define METADATA_HOST          "vhost"
+/* The attributes of a declaration (rpc/declaration.h). A flag is "true" or absent. */
+#define METADATA_IS_DECLARED   "isDeclared"
 #define METADATA_ORIGINAL_NAME "originalName" /* Absent if the stored name contains it. */
 #define METADATA_DURABLE       "durable"
 #define METADATA_EXCLUSIVE     "exclusive"
@@ -206,20 +205,12 @@ metadata_has(struct slice map, const char *name)
     return metadata_attribute(map, name).size > 0;
 }
 
-/* Returns the virtual host of a queue or topic, which is empty for the default host. */
-static inline struct slice
-metadata_host(struct slice map)
-{
-    struct slice host = metadata_attribute(map, METADATA_HOST);
-    return host.size == 0 || host.data[0] == '/' ? slice_from_text("") : host;
-}
-
 /* Returns the name that a queue or topic has in its virtual host, borrowed from an argument. */
 static inline struct slice
 metadata_original_name(struct slice map, struct slice stored_name)
 {
     struct slice name = metadata_attribute(map, METADATA_ORIGINAL_NAME);
-    return name.size > 0 ? name : name_without_host(stored_name, metadata_host(map));
+    return name.size > 0 ? name : virtual_host_split(stored_name).name;
 }
 
 /* Returns true if valid UTF-8 text has at most max_length characters and no control character. */

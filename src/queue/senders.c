@@ -24,7 +24,7 @@ hash_target(const struct queue *q)
     char name[STORED_NAME_BYTES + 1];
     if (name_is_topic(slice_from_text(q->name)))
         return hash_name(metadata_attribute(map, METADATA_ALTERNATE_TOPIC));
-    if (!forward_target_get(map, &t))
+    if (!forward_target_get(q->name, map, &t))
         return 0;
     if (forward_target_is_by_key(&t))
         return BY_KEY_HASH;
@@ -103,11 +103,9 @@ senders_may_forward_by_key(const struct state *s, const struct queue *from, cons
     struct forward_target t;
     from->state->work_steps += WORK_DECISION_STEPS;
     if (from->forward_hash != BY_KEY_HASH || from == to ||
-        !forward_target_get(metadata_slice(from->metadata), &t))
+        !forward_target_get(from->name, metadata_slice(from->metadata), &t))
         return false;
-    size_t skipped = min_u64(t.prefix.size, name.size);
-    if (!try_key(&t, slice_of(name.data + skipped, name.size - skipped), to) &&
-        !try_key(&t, metadata_original_name(metadata_slice(to->metadata), name), to))
+    if (!try_key(&t, metadata_original_name(metadata_slice(to->metadata), name), to))
         return false;
     struct filter_view view;
     bool may_match = false;

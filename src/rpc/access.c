@@ -121,24 +121,33 @@ access_key_of(const struct access_keys *set, struct credential credential)
     return key->secret_size[1] > 0 && credential.generation == key->generation - 1 ? key : NULL;
 }
 
-static bool
-is_in_scope(enum access_scope scope, struct slice name)
+struct hosted_name
+access_rule_pattern(const struct access_key *key, const struct access_rule *rule)
 {
-    if (scope == ACCESS_QUEUES_AND_TOPICS)
-        return true;
-    bool is_cluster = name.size == 0 || name.data[0] == '*';
-    return !is_cluster && name_is_topic(name) == (scope == ACCESS_ONLY_TOPICS);
+    return virtual_host_split(slice_of(key->patterns + rule->pattern_offset, rule->pattern_size));
+}
+
+static bool
+is_rule_in_host(const struct access_key *key, const struct access_rule *rule, struct slice host)
+{
+    return rule->pattern_size == 0 || slice_equal(access_rule_pattern(key, rule).host, host);
 }
 
 static bool
 rule_fits(const struct access_key *key, const struct access_rule *rule, struct slice name)
 {
-    struct slice plain = name_plain(name);
-    if (rule->is_prefix ? plain.size < rule->pattern_size : plain.size != rule->pattern_size)
+    if (name.size == 0 || name.data[0] == '*')
+        return rule->pattern_size == 0 && rule->scope == ACCESS_QUEUES_AND_TOPICS;
+    if (rule->scope != ACCESS_QUEUES_AND_TOPICS &&
+        name_is_topic(name) != (rule->scope == ACCESS_ONLY_TOPICS))
         return false;
-    return is_in_scope(rule->scope, name) &&
-           (rule->pattern_size == 0 ||
-            memcmp(key->patterns + rule->pattern_offset, plain.data, rule->pattern_size) == 0);
+    if (rule->pattern_size == 0)
+        return rule->is_prefix;
+    const struct hosted_name pattern = access_rule_pattern(key, rule);
+    struct hosted_name parts = virtual_host_split(name);
+    if (rule->is_prefix)
+        parts.name.size = min_u64(parts.name.size, pattern.name.size);
+    return slice_equal(parts.host, pattern.host) && slice_equal(parts.name, pattern.name);
 }
 
 uint8_t
@@ -159,12 +168,11 @@ access_copy_rules(struct access_key *to, const struct access_key *from)
     memcpy(to->patterns, from->patterns, sizeof to->patterns);
 }
 
-/* Returns true if the key may publish to or consume from any queue or topic. */
-static bool
-has_messaging_rule(const struct access_key *key)
+bool
+access_has_rule_in_host(const struct access_key *key, struct slice host, uint8_t any_of)
 {
     for (unsigned i = 0; i < key->rule_count; i++)
-        if (key->rules[i].permissions & (ACCESS_PUBLISH | ACCESS_CONSUME))
+        if ((key->rules[i].permissions & any_of) != 0 && is_rule_in_host(key, &key->rules[i], host))
             return true;
     return false;
 }
@@ -178,7 +186,11 @@ access_check(const struct access_key *key,
     const struct slice suffix = slice_from_text(SUBSCRIPTION_DLQ_SUFFIX);
     unsigned granted = access_permissions(key, queue);
     if ((needed == ACCESS_PUBLISH || needed == ACCESS_CONSUME) && name_is_reserved(queue))
-        granted = name_is_temporary(queue) && has_messaging_rule(key) ? needed : 0;
+        granted =
+            name_is_temporary(queue) && access_has_rule_in_host(key, virtual_host_split(queue).host,
+                                                                ACCESS_PUBLISH | ACCESS_CONSUME)
+                ? needed
+                : 0;
     *ret_verdict =
         (struct access_verdict){.needed = needed, .denies_queue = (granted & needed) == 0};
     if (queue.size <= suffix.size ||
@@ -215,6 +227,15 @@ access_key_viewer(const struct access_key *key)
     return viewer;
 }
 
+static bool
+is_word(struct slice text, size_t max)
+{
+    for (size_t i = 0; i < text.size; i++)
+        if (!name_allows_byte(text.data[i]))
+            return false;
+    return text.size > 0 && text.size <= max;
+}
+
 /* Parses a rule's pattern and stores its name at rule->pattern_offset in `patterns`. Returns a
  * static error text, or NULL on success. */
 static const char *
@@ -228,16 +249,16 @@ parse_pattern(struct slice text, struct access_rule *rule, char *patterns)
         rule->is_prefix = true;
         text.size--;
     }
-    if (text.size == 0 && !rule->is_prefix)
-        return "a rule must start with a queue or topic name, a prefix followed by *, "
-               "or * "
-               "alone";
+    struct hosted_name parts = virtual_host_split(text);
+    if (parts.name.size == 0 && !rule->is_prefix)
+        return "a rule must start with a queue or topic name, a prefix followed by *, or * alone";
     if (text.size > (rule->scope == ACCESS_ONLY_QUEUES ? LIMIT_QUEUE_NAME_BYTES : TOPIC_NAME_BYTES))
         return "a queue name can have at most 120 characters, and a topic name 256";
-    for (size_t i = 0; i < text.size; i++)
-        if (!name_allows_byte(text.data[i]))
-            return "a name can contain only A-Z a-z 0-9 - _ . and a final *, and can "
-                   "follow queues/ or topics/";
+    if ((text.size > 0 && memchr(text.data, '/', text.size) != NULL) ||
+        !virtual_host_parse(parts.host, &parts.host) ||
+        (parts.name.size > 0 && !is_word(parts.name, TOPIC_NAME_BYTES)))
+        return "a name can contain only A-Z a-z 0-9 - _ . and a final *, and can follow HOST~, "
+               "which can follow queues/ or topics/";
     rule->pattern_size = (uint16_t)text.size;
     if (text.size > 0)
         memcpy(patterns + rule->pattern_offset, text.data, text.size);
@@ -353,15 +374,6 @@ access_is_same_secret(struct slice a, struct slice b)
     for (size_t i = 0; i < a.size && i < b.size; i++)
         difference |= a.data[i] ^ b.data[i];
     return difference == 0;
-}
-
-static bool
-is_word(struct slice text, size_t max)
-{
-    for (size_t i = 0; i < text.size; i++)
-        if (!name_allows_byte(text.data[i]))
-            return false;
-    return text.size > 0 && text.size <= max;
 }
 
 bool

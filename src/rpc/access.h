@@ -6,8 +6,10 @@
  *
  *   orders*:publish,consume  topics/news:publish  queues/news:consume  *:inspect
  *
- * A pattern covers both queues and topics, unless it starts with "queues/" or "topics/". The
- * functions that check permissions take stored names (base/topic_name.h).
+ * A pattern covers both queues and topics, unless it starts with "queues/" or "topics/". It
+ * belongs to one virtual host: shop~* covers the host "shop", and ~* the default host. Only the
+ * pattern * crosses hosts. The functions that check permissions take stored names
+ * (base/text/virtual_host.h).
  *
  * Secrets are stored unhashed, because verifying a request signature requires the
  * secret itself. */
@@ -16,7 +18,7 @@
 
 #include "base/bytes.h"
 #include "base/limits.h"
-#include "base/topic_name.h"
+#include "base/text/virtual_host.h"
 #include "queue/record/record_fields.h"
 
 #include <stdatomic.h>
@@ -137,6 +139,11 @@ access_credential(const struct access_key *key, unsigned which)
 /* Returns the union of the permissions of all rules that match the stored name of a queue or topic.
  * The names "*" and "" stand for the whole cluster, and only the pattern * matches them. */
 uint8_t access_permissions(const struct access_key *key, struct slice queue);
+/* Returns true if a rule grants one of the permissions in any_of on at least one name of the host. */
+bool access_has_rule_in_host(const struct access_key *key, struct slice host, uint8_t any_of);
+/* Returns the host and the name or name prefix of a rule, borrowed from the key. */
+struct hosted_name access_rule_pattern(const struct access_key *key,
+                                       const struct access_rule *rule);
 /* Replaces the rules of `to` with those of `from`. */
 void access_copy_rules(struct access_key *to, const struct access_key *from);
 
@@ -196,7 +203,7 @@ struct access_verdict {
  *
  * For a reserved name (base/reserved_name.h), fixed rules govern publishing and consuming. Both are
  * denied for the queue of a topic subscriber. Both are allowed for a temporary queue or topic if
- * the key may publish to or consume from at least one name. The leader then checks that a consumer
+ * the key may publish to or consume from at least one name of its host. The leader then checks that a consumer
  * owns the temporary queue or topic. */
 bool access_check(const struct access_key *key,
                   struct slice queue,

@@ -39,8 +39,8 @@ declaration_new(enum api_operation operation,
         return r;
     if (slice_begins_with(name, STANDARD_NAME_PREFIX))
         r->flags = is_generated ? API_GENERATES_NAME : API_MUST_EXIST;
-    put_change(r, METADATA_DEFAULT, METADATA_HOST, host.size > 0 ? host : slice_from_text("/"));
-    if (!slice_equal(name, name_without_host(stored, host)))
+    put_change(r, METADATA_DEFAULT, METADATA_IS_DECLARED, slice_from_text("true"));
+    if (!slice_equal(name, virtual_host_split(stored).name))
         put_change(r, METADATA_DEFAULT, METADATA_ORIGINAL_NAME, name);
     return r;
 }
@@ -438,10 +438,6 @@ declaration_put_queue(struct api_request *r, const struct queue_declaration *d)
         else
             put_change(r, METADATA_DEFAULT, QUEUE_TYPE_ARGUMENT, slice_from_text(QUEUE_TYPE_ANY));
     declaration_put_ignored(r, d->ignored);
-    /* Two hosts can name the same queue, but mean different exchanges. */
-    const struct slice prefix = slice_of(r->queue, d->host.size + 1);
-    if (a[DEAD_EXCHANGE].type != ARGUMENT_ABSENT)
-        declaration_put(r, METADATA_FORWARD_PREFIX, d->host.size > 0 ? &prefix : NULL);
     put_settings(r, a);
     return (struct argument_error){NULL, NULL};
 }

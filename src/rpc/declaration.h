@@ -72,7 +72,6 @@ struct argument {
 #define QUEUE_TYPE_ANY      "any"
 
 struct queue_declaration {
-    struct slice host;
     bool is_durable;
     bool is_exclusive;
     bool is_auto_delete;

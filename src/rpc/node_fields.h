@@ -16,7 +16,7 @@ enum node_request {
      * prefix of its stored name. */
     NODE_TEMPORARY,
     /* Subscribes to a topic (broker/manage/jms_subscriber.h). link_fields.name is the name of the
-     * subscriber's queue. If it is exactly SUBSCRIBER_PREFIX, the broker generates a name. */
+     * subscriber's queue. If it ends with SUBSCRIBER_PREFIX, the broker generates the rest. */
     NODE_SUBSCRIBE,
     /* Attaches to the existing durable subscriber whose queue is link_fields.name. */
     NODE_LOOK_UP,

@@ -778,7 +778,7 @@ describe("the console", () => {
     await publish(channel, exchange, "other", "a");
     await tab.visit("topics", "Exchange: topic");
     await tab.link(exchange).click();
-    for (const text of ["1 message was unroutable", "'<i>.#'", "Stored as shop.Shop__b_Paid"]) await tab.sees(text);
+    for (const text of ["1 message was unroutable", "'<i>.#'", "Stored as shop~Shop__b_Paid"]) await tab.sees(text);
     await tab.examineIfFull("exchange");
     await tab.link(queue).click();
     for (const text of ["channel 1, tag worker", "x-dead-letter-exchange", exchange]) await tab.sees(text);

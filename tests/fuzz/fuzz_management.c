@@ -246,7 +246,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (!utf8_is_valid(rest))
         return 0;
     start();
-    create_key("app", "shop.*:publish,consume");
+    create_key("app", "shop~*:publish,consume");
     create_key("watcher", "*:monitor");
     for (int i = 0; i < LINES_MAX && rest.size > 0; i++)
         play(split_next(&rest, '\n'));

@@ -31,5 +31,6 @@ tests_unit_test_base_SOURCES = \
 	tests/unit/base/test_text.c \
 	tests/unit/base/test_text_json.c \
 	tests/unit/base/test_tree.c \
-	tests/unit/base/test_uuid.c
-tests_unit_test_base_LDADD = src/base/libbase.a $(UNIT_LIBS) $(YAJL_LIBS) $(ISAL_LIBS)
+	tests/unit/base/test_uuid.c \
+	tests/unit/base/test_virtual_host.c
+tests_unit_test_base_LDADD = src/base/libbase.a $(UNIT_LIBS) $(YAJL_LIBS) $(OPENSSL_LIBS) $(ISAL_LIBS)

@@ -92,33 +92,15 @@ binding_put_arguments(struct json_writer *w, const char *key, struct slice table
     bytes_fini(&json);
 }
 
-/* Returns the name by which the clients of a host reach q, or an empty slice if they cannot. An
- * object of the default host, such as an operator's queue, can have another host's prefix. */
-static struct slice
-name_in_host(const struct queue *q, struct slice host)
-{
-    if (slice_equal(metadata_host(metadata_slice(q->metadata)), host))
-        return declared_name(q);
-    const struct slice full = name_plain(slice_from_text(q->name));
-    const struct slice rest = name_without_host(full, host);
-    return rest.size < full.size ? rest : slice_from_text("");
-}
-
 void
 binding_put_members(struct json_writer *w,
                     const struct queue *from,
                     const struct queue *to,
                     struct binding binding)
 {
-    struct slice host = metadata_host(metadata_slice(from->metadata));
-    if (host.size == 0)
-        host = metadata_host(metadata_slice(to->metadata));
-    const struct slice source = name_in_host(from, host), destination = name_in_host(to, host);
-    bool is_local = source.size > 0 && destination.size > 0;
-    json_put_text(w, "vhost", is_local && host.size > 0 ? host : slice_from_text("/"));
-    declared_put_text(w, "source", is_local ? source : name_plain(slice_from_text(from->name)));
-    declared_put_text(w, "destination",
-                      is_local ? destination : name_plain(slice_from_text(to->name)));
+    json_put_text(w, "vhost", virtual_host_text(virtual_host_of(from->name)));
+    declared_put_text(w, "source", declared_name(from));
+    declared_put_text(w, "destination", declared_name(to));
     json_put_string(w, "destination_type", to->topic != NULL ? "exchange" : "queue");
     declared_put_text(w, "routing_key", binding.key);
     if (binding.arguments.size > 0)

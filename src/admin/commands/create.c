@@ -185,7 +185,7 @@ command_refuse_creation(struct command *command,
     } else if (code == FAILURE_NAME) {
         command_refuse(command, code,
                        "'%.200s' is not a valid %s name: use 1 to %zu characters from "
-                       "A-Z, a-z, 0-9, '-', '_' and '.'",
+                       "A-Z, a-z, 0-9, '-', '_' and '.', which include any HOST~ before the name",
                        name, command_kind_name(kind),
                        kind == KIND_TOPIC ? TOPIC_NAME_BYTES : LIMIT_QUEUE_NAME_BYTES - suffix);
     } else if (code == FAILURE_QUEUES) {

@@ -26,10 +26,8 @@
 static const char *
 every_name(struct slice host, bool of_topics, char out[STORED_NAME_BYTES + 1])
 {
-    if (host.size == 0)
-        return ALL_NAMES;
-    (void)snprintf(out, STORED_NAME_BYTES + 1, "%s%.*s.*", of_topics ? TOPIC_NAME_PREFIX : "",
-                   (int)host.size, (const char *)host.data);
+    (void)snprintf(out, STORED_NAME_BYTES + 1, "%s%.*s%c*", of_topics ? TOPIC_NAME_PREFIX : "",
+                   (int)host.size, (const char *)host.data, VIRTUAL_HOST_SEPARATOR);
     return out;
 }
 
@@ -47,6 +45,21 @@ require_host(struct command *command, uint8_t permissions, struct slice host)
     char name[STORED_NAME_BYTES + 1];
     return caller_require(command, permissions, every_name(host, false, name)) &&
            caller_require(command, permissions, every_name(host, true, name));
+}
+
+/* An operator policy limits the administrators of its host, so they cannot change it. */
+static bool
+require_admin(struct command *command, const struct record_policy *f)
+{
+    return f->kind == POLICY_OF_OPERATOR ? caller_require(command, ACCESS_ADMIN, ALL_NAMES)
+                                         : require_host(command, ACCESS_ADMIN, f->host);
+}
+
+bool
+caller_may_change_policy(const struct command *command, const struct record_policy *f)
+{
+    return f->kind == POLICY_OF_OPERATOR ? caller_has(command, ACCESS_ADMIN, ALL_NAMES)
+                                         : caller_has_host(command, ACCESS_ADMIN, f->host);
 }
 
 /* A policy's route needs what a declaration's does (broker/manage/grants.h), for any source in the
@@ -67,7 +80,7 @@ command_admit_policy(struct command *command,
                      const struct record_policy *fields,
                      const struct json_node *definition)
 {
-    if (!require_host(command, ACCESS_ADMIN, fields->host) ||
+    if (!require_admin(command, fields) ||
         (definition != NULL && !require_routes(command, fields->host, definition)))
         return false;
     if (fields->definition.size == 0 || policies_have_space(command_state(command), fields))
@@ -208,7 +221,7 @@ static void
 change_policy(struct command *command, const struct record_policy *f, const struct bytes *note)
 {
     struct broker *b = command_broker(command);
-    const struct slice host = policy_host_name(f->host);
+    const struct slice host = virtual_host_text(f->host);
     bool exists = policy_find(command_state(command), f->kind, f->host, f->name) != NULL;
     struct bytes warning = {0};
     if (!exists && f->definition.size == 0) {
@@ -248,7 +261,7 @@ read_identity(struct command *command, struct record_policy *ret_fields)
         (struct record_policy){command->options.is_operator ? POLICY_OF_OPERATOR : POLICY_OF_USER,
                                .name = slice_from_text(command->args[0])};
     return command_read_host(command, command->options.vhost, &ret_fields->host) &&
-           require_host(command, ACCESS_ADMIN, ret_fields->host);
+           require_admin(command, ret_fields);
 }
 
 void

@@ -8,6 +8,8 @@
 
 /* Returns true if the caller has one of the permissions on every name of the host. Never fails. */
 bool caller_has_host(const struct command *command, uint8_t permissions, struct slice host);
+/* Returns true if the caller may set or delete this policy or stored host. */
+bool caller_may_change_policy(const struct command *command, const struct record_policy *f);
 
 /* Parses the name of a host, which may be NULL for the default one. ret_host borrows from it. */
 bool command_read_host(struct command *command, const char *text, struct slice *ret_host) MUST_USE;

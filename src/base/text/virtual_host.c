@@ -1,6 +1,11 @@
-/* Validates virtual hosts and computes stored names. */
+/* Validates virtual hosts and computes stored names.
+ *
+ * A hashed name ends with '-', 24 digits of a hash, and 8 digits of a checksum of the text before
+ * them. A client's name that ends in this way is hashed too, so it cannot stand for another name. The
+ * checksum spares the ordinary names that end with a UUID. */
 #include "base/text/virtual_host.h"
 
+#include "base/crc32c.h"
 #include "base/limits.h"
 #include "base/minmax.h"
 #include "base/reserved_name.h"
@@ -8,38 +13,126 @@
 #include <assert.h>
 #include <openssl/sha.h>
 
-#define HASH_DIGITS  32
+#define HASH_DIGITS  24
+#define CHECK_DIGITS 8
+#define ENDING_BYTES (1 + HASH_DIGITS + CHECK_DIGITS)
 #define RESERVED_DOT (sizeof RESERVED_PREFIX - 2) /* The offset of the dot in that prefix. */
+
+static bool
+has_only_name_bytes(struct slice text)
+{
+    for (size_t i = 0; i < text.size; i++)
+        if (!name_allows_byte(text.data[i]))
+            return false;
+    return true;
+}
+
+static bool
+is_host(struct slice host)
+{
+    return host.size <= VIRTUAL_HOST_BYTES && has_only_name_bytes(host) &&
+           !slice_begins_with(host, RESERVED_PREFIX);
+}
 
 bool
 virtual_host_parse(struct slice text, struct slice *ret_host)
 {
-    if (slice_begins_with(text, "/"))
-        text = slice_of(text.data + 1, text.size - 1);
-    for (size_t i = 0; i < text.size; i++)
-        if (!name_allows_byte(text.data[i]) || text.data[i] == '.')
-            return false;
+    (void)slice_skip_prefix(&text, "/");
     *ret_host = text;
-    /* The host "amq" could create and delete the standard exchanges of the default host. */
-    return text.size <= VIRTUAL_HOST_BYTES && !slice_equal(text, slice_from_text("amq")) &&
-           !slice_equal(text, slice_of(RESERVED_PREFIX, RESERVED_DOT));
+    return is_host(text);
 }
 
-/* Writes a valid name of at most max_bytes that stands for `full`, and returns its size. */
+/* Returns the maximum size of a name in the host. */
 static size_t
-put_hashed(struct slice full, size_t max_bytes, char *out)
+max_name_bytes(struct slice host, bool is_topic)
+{
+    return (is_topic ? TOPIC_NAME_BYTES : LIMIT_QUEUE_NAME_BYTES) - host.size - (host.size > 0);
+}
+
+static bool
+is_name(struct slice host, struct slice name, bool is_topic)
+{
+    return name.size > 0 && name.size <= max_name_bytes(host, is_topic) &&
+           has_only_name_bytes(name);
+}
+
+bool
+virtual_host_allows_name(struct slice stored)
+{
+    const struct hosted_name parts = virtual_host_split(stored);
+    return is_host(parts.host) && is_name(parts.host, parts.name, name_is_topic(stored)) &&
+           name_plain(stored).data[0] != VIRTUAL_HOST_SEPARATOR;
+}
+
+struct slice
+virtual_host_join(struct slice host,
+                  struct slice name,
+                  bool is_topic,
+                  char out[STORED_NAME_BYTES + 1])
+{
+    char *at = out;
+    if (host.size + (host.size > 0) + name.size <= TOPIC_NAME_BYTES) {
+        at = mempcpy(at, TOPIC_NAME_PREFIX, is_topic ? TOPIC_NAME_PREFIX_BYTES : 0);
+        if (host.size > 0) {
+            at = mempcpy(at, host.data, host.size);
+            *at++ = VIRTUAL_HOST_SEPARATOR;
+        }
+        if (name.size > 0)
+            at = mempcpy(at, name.data, name.size);
+    }
+    *at = '\0';
+    return slice_of(out, (size_t)(at - out));
+}
+
+/* Copies at most max_bytes of the text with '_' for each invalid byte, and returns their number. */
+static size_t
+put_valid(struct slice text, size_t max_bytes, char *out)
+{
+    size_t size = min_u64(text.size, max_bytes);
+    for (size_t i = 0; i < size; i++)
+        out[i] = (char)(name_allows_byte(text.data[i]) ? text.data[i] : '_');
+    return size;
+}
+
+static void
+put_digits(const uint8_t *bytes, size_t count, char *out)
+{
+    for (size_t i = 0; i < count; i++)
+        out[i] = "0123456789abcdef"[bytes[i / 2] >> (i % 2 == 0 ? 4 : 0) & 15];
+}
+
+static void
+put_checksum(const void *text, size_t size, char out[CHECK_DIGITS])
+{
+    uint8_t sum[CHECK_DIGITS / 2];
+    put_u32(sum, crc32c(0, text, size));
+    put_digits(sum, CHECK_DIGITS, out);
+}
+
+static bool
+looks_hashed(struct slice name)
+{
+    char expected[CHECK_DIGITS];
+    if (name.size < ENDING_BYTES || name.data[name.size - ENDING_BYTES] != '-')
+        return false;
+    put_checksum(name.data, name.size - CHECK_DIGITS, expected);
+    return memcmp(slice_end(name) - CHECK_DIGITS, expected, CHECK_DIGITS) == 0;
+}
+
+/* Writes a valid name of at most max_bytes that stands for `name`, and returns it. */
+static struct slice
+put_hashed(struct slice name, size_t max_bytes, char *out)
 {
     uint8_t hash[SHA256_DIGEST_LENGTH] = {0};
-    size_t size = min_u64(full.size, max_bytes - 1 - HASH_DIGITS);
-    (void)SHA256(full.data, full.size, hash);
-    for (size_t i = 0; i < size; i++)
-        out[i] = (char)(name_allows_byte(full.data[i]) ? full.data[i] : '_');
-    if (name_is_reserved(slice_of(out, size)))
+    size_t size = put_valid(name, max_bytes - ENDING_BYTES, out);
+    (void)SHA256(name.data, name.size, hash);
+    if (slice_begins_with(slice_of(out, size), RESERVED_PREFIX))
         out[RESERVED_DOT] = '_';
     out[size++] = '-';
-    for (size_t i = 0; i < HASH_DIGITS; i++)
-        out[size++] = "0123456789abcdef"[hash[i / 2] >> (i % 2 == 0 ? 4 : 0) & 15];
-    return size;
+    put_digits(hash, HASH_DIGITS, out + size);
+    size += HASH_DIGITS;
+    put_checksum(out, size, out + size);
+    return slice_of(out, size + CHECK_DIGITS);
 }
 
 struct slice
@@ -48,38 +141,21 @@ virtual_host_store_name(struct slice host,
                         bool is_topic,
                         char out[STORED_NAME_BYTES + 1])
 {
-    uint8_t full[VIRTUAL_HOST_BYTES + 1 + ORIGINAL_NAME_BYTES] = {0};
-    size_t max_bytes = is_topic ? TOPIC_NAME_BYTES : LIMIT_QUEUE_NAME_BYTES;
-    size_t start = is_topic ? TOPIC_NAME_PREFIX_BYTES : 0;
-    size_t size = host.size;
-    bool is_valid = true;
+    char hashed[TOPIC_NAME_BYTES];
     assert(host.size <= VIRTUAL_HOST_BYTES && name.size <= ORIGINAL_NAME_BYTES);
-    if (size > 0) {
-        memcpy(full, host.data, size);
-        full[size++] = '.';
-    }
-    for (size_t i = 0; i < name.size; i++) {
-        is_valid &= name_allows_byte(name.data[i]);
-        full[size++] = name.data[i];
-    }
-    memcpy(out, TOPIC_NAME_PREFIX, start);
-    if (is_valid && size > 0 && size <= max_bytes && !name_is_reserved(slice_of(full, size)))
-        memcpy(out + start, full, size);
-    else
-        size = put_hashed(slice_of(full, size), max_bytes, out + start);
-    out[start + size] = '\0';
-    return slice_of(out, start + size);
+    if (!is_name(host, name, is_topic) || slice_begins_with(name, RESERVED_PREFIX) ||
+        looks_hashed(name))
+        name = put_hashed(name, max_name_bytes(host, is_topic), hashed);
+    return virtual_host_join(host, name, is_topic, out);
 }
 
 struct slice
 virtual_host_store_target(struct slice host, struct slice name, char out[STORED_NAME_BYTES + 1])
 {
-    size_t size = sizeof TEMPORARY_QUEUE_PREFIX - 1;
-    if (!slice_begins_with(name, DIRECT_REPLY_NAME "."))
+    if (!slice_skip_prefix(&name, DIRECT_REPLY_NAME "."))
         return virtual_host_store_name(host, name, false, out);
-    memcpy(out, TEMPORARY_QUEUE_PREFIX, size);
-    for (size_t i = sizeof DIRECT_REPLY_NAME; i < name.size && size < LIMIT_QUEUE_NAME_BYTES; i++)
-        out[size++] = (char)(name_allows_byte(name.data[i]) ? name.data[i] : '_');
+    size_t size = virtual_host_join(host, slice_from_text(TEMPORARY_QUEUE_PREFIX), false, out).size;
+    size += put_valid(name, LIMIT_QUEUE_NAME_BYTES - size, out + size);
     out[size] = '\0';
     return slice_of(out, size);
 }

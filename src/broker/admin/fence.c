@@ -96,7 +96,8 @@ forward_target_of(const struct state *s, const struct queue *q)
 {
     struct forward_target t;
     char name[STORED_NAME_BYTES + 1];
-    if (!forward_target_get(metadata_slice(q->metadata), &t) || t.exchange.size + t.key.size == 0)
+    if (!forward_target_get(q->name, metadata_slice(q->metadata), &t) ||
+        t.exchange.size + t.key.size == 0)
         return NULL;
     struct queue *to = state_queue_by_name(s, forward_target_name(&t, name));
     return to != NULL && to->fence.phase != FENCE_MOVED ? to : NULL;
@@ -117,7 +118,7 @@ add_sources(const struct state *s, struct fence_group *group, const struct queue
 static const struct subscription *
 first_by_key(const struct state *s, const struct queue *q, struct forward_target *ret_target)
 {
-    return forward_target_get(metadata_slice(q->metadata), ret_target) &&
+    return forward_target_get(q->name, metadata_slice(q->metadata), ret_target) &&
                    forward_target_is_by_key(ret_target)
                ? subscription_first_of(s, slice_from_text(q->name))
                : NULL;

@@ -54,21 +54,10 @@ broker_is_host_label(struct slice name)
     return name.size <= LIMIT_HOST_LABEL_BYTES;
 }
 
-static bool
-is_valid_name(struct slice stored)
-{
-    struct slice name = name_plain(stored);
-    for (size_t i = 0; i < name.size; i++)
-        if (!name_allows_byte(name.data[i]))
-            return false;
-    return name.size > 0 &&
-           name.size <= (name_is_topic(stored) ? TOPIC_NAME_BYTES : LIMIT_QUEUE_NAME_BYTES);
-}
-
 bool
 operate_is_queue_name(struct slice name)
 {
-    return !name_is_topic(name) && is_valid_name(name);
+    return !name_is_topic(name) && virtual_host_allows_name(name);
 }
 
 uint32_t
@@ -133,7 +122,8 @@ operate_check_queue(const struct broker *b, const struct queue_spec *spec)
     const struct state *s = b->state;
     if (!b->is_leading)
         return ST_NOTLEADER;
-    if (!is_valid_name(spec->name) || (name_is_reserved(spec->name) && !spec->may_be_reserved))
+    if (!virtual_host_allows_name(spec->name) ||
+        (name_is_reserved(spec->name) && !spec->may_be_reserved))
         return ST_INVALID;
     if (state_queue_by_name(s, spec->name) != NULL)
         return ST_EXISTS;

@@ -397,7 +397,7 @@ audit_policy(struct broker *b, const struct record_policy *f)
     static const char *const scopes[] = {POLICY_SCOPE_NAMES};
     static const enum event_action actions[2][2] = {{EVENT_POLICY_DELETE, EVENT_POLICY_SET},
                                                     {EVENT_HOST_DELETE, EVENT_HOST_SET}};
-    const struct slice host = f->host.size > 0 ? f->host : slice_from_text("/");
+    const struct slice host = virtual_host_text(f->host);
     bool is_host = f->kind == POLICY_OF_HOST, is_set = f->definition.size > 0;
     struct draft d;
     begin(b, &d, actions[is_host][is_set], NULL);

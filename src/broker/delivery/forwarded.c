@@ -69,7 +69,7 @@ find_reach(struct reach *r, const struct queue *q)
 {
     struct forward_target target;
     char name[STORED_NAME_BYTES + 1];
-    if (!forward_target_get(metadata_slice(q->metadata), &target))
+    if (!forward_target_get(q->name, metadata_slice(q->metadata), &target))
         return;
     r->has_key = target.has_key;
     filter_view_init(&r->view, (struct message_source){.subject = target.key});

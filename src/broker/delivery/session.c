@@ -365,7 +365,7 @@ return_all_restored(struct broker *b, const struct session *x, uint8_t kind, uin
 {
     enum return_cause cause =
         queue_delivery_limit(x->queue) > 0 ? RETURN_RELEASED : RETURN_INTERRUPTED;
-    bool is_declared = metadata_has(metadata_slice(x->queue->metadata), METADATA_HOST);
+    bool is_declared = metadata_has(metadata_slice(x->queue->metadata), METADATA_IS_DECLARED);
     if (!is_declared && consumer_of(x)->is_ending)
         cause = RETURN_EXCUSED;
     LIST_FOREACH_SAFE (node, &x->unacked) {

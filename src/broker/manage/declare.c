@@ -37,7 +37,7 @@ static bool
 is_declarer(const struct broker *b, const struct queue *q, uint32_t key)
 {
     const struct tenant *t = tenant_of_key(b->state, key, NULL);
-    return t != NULL && metadata_has(metadata_slice(q->metadata), METADATA_HOST) &&
+    return t != NULL && metadata_has(metadata_slice(q->metadata), METADATA_IS_DECLARED) &&
            (t == q->tenant || (t->quotas.is_exempt && q->tenant->queue != 0));
 }
 
@@ -98,9 +98,7 @@ declare_prepare(struct broker *b,
 {
     struct bytes changes = {0}, matched = {0};
     enum failure code = broker_metadata_edit(api_changes(r), ret_map);
-    const struct slice host = metadata_host(slice_of(ret_map->data, ret_map->size));
-    if (code == FAILURE_NONE && !grants_allow_host(b, host))
-        code = FAILURE_DENIED;
+    const struct slice host = virtual_host_split(api_queue_name(r)).host;
     if (code == FAILURE_NONE && declaration_takes_default_type(r) &&
         policy_defaults_to_quorum(b->state, host)) {
         declaration_put_default_quorum(&changes);
@@ -232,7 +230,7 @@ declare_find_unmet(const struct queue *q,
             continue;
         if (is_setting)
             describe_need(current, q, id, needed);
-        else if (!metadata_has(metadata_slice(q->metadata), METADATA_HOST))
+        else if (!metadata_has(metadata_slice(q->metadata), METADATA_IS_DECLARED))
             bytes_put_text(current, "an operator created it, and only a declaration or "
                                     "definitions can give it this argument");
         else
@@ -265,7 +263,7 @@ compare(struct broker *b, const struct queue *q, struct api_request *r)
         return FAILURE_NONE;
     if (declaration_is_exclusive(r) != metadata_has(map, METADATA_EXCLUSIVE))
         return FAILURE_EXCLUSIVE_QUEUE;
-    if (!metadata_has(map, METADATA_HOST)) {
+    if (!metadata_has(map, METADATA_IS_DECLARED)) {
         if (!declare_find_unmet(q, r, true, &entry.name, &r->names)) {
             note_missing_limit(q, r);
             return FAILURE_NONE;
@@ -332,7 +330,8 @@ declare_execute(struct broker *b, struct api_request *r)
     enum failure code = queue_is_frozen(q) ? FAILURE_MOVING : compare(b, q, r);
     if (code != FAILURE_NONE)
         return code;
-    if (!(r->flags & API_IS_PASSIVE) && metadata_has(metadata_slice(q->metadata), METADATA_HOST) &&
+    if (!(r->flags & API_IS_PASSIVE) &&
+        metadata_has(metadata_slice(q->metadata), METADATA_IS_DECLARED) &&
         q->settings[SETTING_DEAD_LETTER_QUEUE] == 0)
         grants_repeat_target(b, q);
     list_ignored(b, q, r);
@@ -346,19 +345,12 @@ void
 declare_adapt_import(struct broker *b, const struct queue *q)
 {
     char stored[STORED_NAME_BYTES + 1] = "";
-    struct slice host = metadata_host(metadata_slice(q->metadata));
     struct slice name =
         metadata_original_name(metadata_slice(q->metadata), slice_from_text(q->name));
-    if (host.size <= VIRTUAL_HOST_BYTES && name.size <= ORIGINAL_NAME_BYTES)
-        (void)virtual_host_store_name(host, name, q->topic != NULL, stored);
-    if (strcmp(stored, q->name) != 0) {
-        size_t size = name_without_host(slice_from_text(q->name), host).size;
-        bool has_left_host =
-            host.size > 0 && (size == 0 || size == strlen(name_plain_text(q->name)));
+    if (name.size <= ORIGINAL_NAME_BYTES)
+        (void)virtual_host_store_name(virtual_host_of(q->name), name, q->topic != NULL, stored);
+    if (strcmp(stored, q->name) != 0)
         broker_metadata_set_attribute(b, q, METADATA_ORIGINAL_NAME, slice_of(NULL, 0));
-        if (has_left_host)
-            broker_metadata_set_attribute(b, q, METADATA_HOST, slice_from_text("/"));
-    }
     /* The restored messages of an exclusive or auto-delete queue wait for a new consumer. */
     broker_metadata_set_attribute(b, q, METADATA_EXCLUSIVE, slice_of(NULL, 0));
     broker_metadata_set_attribute(b, q, METADATA_CONNECTION, slice_of(NULL, 0));

@@ -40,8 +40,7 @@ bool declare_find_unmet(const struct queue *q,
 void declare_apply_defaults(struct slice map, bool is_topic, uint64_t *settings);
 
 /* Stores the metadata of the object that r would create in the empty buffer ret_map, with the default
- * type and the policies of its host. Returns FAILURE_DENIED unless grants_allow_host() holds, and has
- * the errors of broker_metadata_prepare(). */
+ * type and the policies of its host. Has the errors of broker_metadata_prepare(). */
 enum failure declare_prepare(struct broker *b,
                              const struct api_request *r,
                              bool has_dead_letter_queue,

@@ -11,7 +11,6 @@
 #include "queue/jobs/schedule.h"
 #include "queue/message/capacity.h"
 #include "queue/metadata.h"
-#include "queue/policy.h"
 #include "queue/tenant/tenant.h"
 #include "rpc/declaration.h"
 
@@ -72,7 +71,7 @@ struct target {
 /* If each message names its own queue, the name of the target stands for all queues of the virtual
  * host. It ends with a character that no rule contains, so only a rule for all of them matches. */
 static struct target
-effective_target(struct slice map)
+effective_target(const char *from, struct slice map)
 {
     struct target t = {.on_source = ACCESS_CONSUME};
     struct forward_target forward;
@@ -80,27 +79,26 @@ effective_target(struct slice map)
     if (alternate.size > 0) {
         t.kind = "alternate exchange";
         (void)name_of_topic(alternate, t.name);
-    } else if (forward_target_get(map, &forward)) {
+    } else if (forward_target_get(from, map, &forward)) {
         t.kind = "dead-letter exchange";
         if (forward.exchange.size > 0 || forward.has_key)
             (void)forward_target_name(&forward, t.name);
         else
-            (void)snprintf(t.name, sizeof t.name, "%.*s(any queue)", (int)forward.prefix.size,
-                           forward.prefix.size > 0 ? (const char *)forward.prefix.data : "");
+            (void)virtual_host_join(forward.host, slice_from_text("(any queue)"), false, t.name);
     }
     return t;
 }
 
 /* The route of a policy was authorized with the policy, so only the declared one counts. */
 static struct target
-exchange_target(struct slice map)
+exchange_target(const char *from, struct slice map)
 {
     struct bytes declared = {0};
     if (!metadata_has(map, METADATA_POLICY_NAME) &&
         !metadata_has(map, METADATA_OPERATOR_POLICY_NAME))
-        return effective_target(map);
+        return effective_target(from, map);
     declaration_strip(map, &declared);
-    const struct target t = effective_target(slice_of(declared.data, declared.size));
+    const struct target t = effective_target(from, slice_of(declared.data, declared.size));
     bytes_fini(&declared);
     return t;
 }
@@ -109,7 +107,7 @@ static struct target
 target_of(const struct state *s, const struct queue *q)
 {
     if (q->settings[SETTING_DEAD_LETTER_QUEUE] == 0 || queue_owns_dlq(q))
-        return exchange_target(metadata_slice(q->metadata));
+        return exchange_target(q->name, metadata_slice(q->metadata));
     const struct queue *to = queue_dead_target(s, q);
     struct target t = {"dead-letter queue", .on_source = ACCESS_TO_SET};
     (void)snprintf(t.name, sizeof t.name, "%s", to != NULL ? to->name : "(a deleted queue)");
@@ -124,30 +122,6 @@ allows_target(const struct state *s,
 {
     return key->quotas.is_exempt || (access_allows(s, key, from, t->on_source) &&
                                      access_allows(s, key, t->name, ACCESS_PUBLISH));
-}
-
-/* Returns true if the host is stored or has policies. */
-static bool
-is_known_host(const struct state *s, struct slice host)
-{
-    return host.size > 0 && (policy_find(s, POLICY_OF_HOST, host, slice_from_text("")) != NULL ||
-                             policy_next_of(s, host, NULL) != NULL);
-}
-
-/* A rule within the prefix of a known host is not meant for the default host. */
-static bool
-is_rule_for_host(const struct state *s,
-                 const struct access_key *key,
-                 const struct access_rule *rule,
-                 struct slice host)
-{
-    const char *pattern = key->patterns + rule->pattern_offset;
-    const char *dot = memchr(pattern, '.', rule->pattern_size);
-    if (dot == NULL)
-        return host.size == 0 || (rule->is_prefix && rule->pattern_size <= host.size &&
-                                  memcmp(pattern, host.data, rule->pattern_size) == 0);
-    const struct slice prefix = slice_of(pattern, (size_t)(dot - pattern));
-    return host.size == 0 ? !is_known_host(s, prefix) : slice_equal(prefix, host);
 }
 
 /* --- The current actor --- */
@@ -180,22 +154,9 @@ bool
 grants_allow_forwarding(struct broker *b, struct slice name, struct slice map)
 {
     char from[STORED_NAME_BYTES + 1] = "";
-    const struct target t = exchange_target(map);
     memcpy(from, name.data, name.size);
+    const struct target t = exchange_target(from, map);
     return t.kind == NULL || actor_allows_target(b, from, &t);
-}
-
-bool
-grants_allow_host(struct broker *b, struct slice host)
-{
-    if (b->actor.kind != ACTOR_KEY)
-        return true;
-    const struct access_key *key = authz_find_key(b, grants_creator(b));
-    for (unsigned i = 0; key != NULL && i < key->rule_count; i++)
-        if ((key->rules[i].permissions & (ACCESS_PUBLISH | ACCESS_CONSUME | ACCESS_ADMIN)) &&
-            is_rule_for_host(b->state, key, &key->rules[i], host))
-            return true;
-    return false;
 }
 
 void
@@ -356,9 +317,8 @@ keep_forwarded(const struct queue *q, struct bytes *map, struct record_settings_
 static void
 remove_target(struct broker *b, const struct queue *q)
 {
-    static const char *const attributes[] = {METADATA_FORWARD_EXCHANGE, METADATA_FORWARD_PREFIX,
-                                             METADATA_FORWARD_KEY, METADATA_ALTERNATE,
-                                             METADATA_ALTERNATE_TOPIC};
+    static const char *const attributes[] = {METADATA_FORWARD_EXCHANGE, METADATA_FORWARD_KEY,
+                                             METADATA_ALTERNATE, METADATA_ALTERNATE_TOPIC};
     static const enum setting_id policies[] = {SETTING_ON_REJECT, SETTING_ON_EXHAUSTED};
     struct record_settings_set set = {1, {{SETTING_DEAD_LETTER_QUEUE, 0}}};
     struct bytes map = {0};

@@ -33,9 +33,6 @@ enum grant_level grants_of_binding(struct broker *b, const char *topic, const ch
 /* Returns false if the metadata of a new queue or topic names a dead-letter exchange or an alternate
  * exchange that the current actor may not use. */
 bool grants_allow_forwarding(struct broker *b, struct slice name, struct slice map);
-/* Returns true if the current actor may create objects in this virtual host, whose policies give
- * them routes without a further check. A key needs a rule for the host (holdfast-policies(7)). */
-bool grants_allow_host(struct broker *b, struct slice host);
 
 /* Makes the current actor the creator of the target of q, which that actor has just set or removed. */
 void grants_record_target(struct broker *b, const struct queue *q);

@@ -184,7 +184,9 @@ subscriber_prepare(struct broker *b, struct request *login)
             state_queue_by_name(b->state, slice_of(node->topic, node->topic_size)));
     if (code != FAILURE_NONE)
         return code;
-    if (link->name_size == sizeof SUBSCRIBER_PREFIX - 1)
+    if (link->name_size <= LIMIT_QUEUE_NAME_BYTES &&
+        slice_equal_text(virtual_host_split(slice_of(link->name, link->name_size)).name,
+                         SUBSCRIBER_PREFIX))
         temporary_append_random(b, link->name, &link->name_size);
     struct slice name = slice_of(link->name, link->name_size);
     const struct queue *q = state_queue_by_name(b->state, name);

@@ -13,6 +13,9 @@
 /* Names are ASCII, so a prefix with this suffix sorts after all names that have the prefix. */
 #define PAST        "\xff"
 
+/* The kinds of stored name that a pattern covers. */
+enum { FORM_QUEUE, FORM_DLQ, FORM_TOPIC, FORMS };
+
 bool
 name_has_prefix(struct slice name, struct slice prefix)
 {
@@ -79,22 +82,37 @@ seek(const struct name_walk *w, struct slice name, uint64_t part)
     return tree_lower(trees[w->index], &key, true, compare_cb);
 }
 
+/* Writes a name that sorts after all those with a prefix in the host of w->at. */
+static const char *
+put_past(const struct name_walk *w, const char *prefix_and_past, char ret_bound[BOUND_BYTES])
+{
+    (void)virtual_host_join(virtual_host_split(w->at.name).host, slice_from_text(prefix_and_past),
+                            name_is_topic(w->at.name), ret_bound);
+    return ret_bound;
+}
+
 /* Writes the lowest name after w->at at which a range of the viewer can begin. A pattern can cover
- * queues, a NAME.dlq and topics. A range of queues can also continue after the topics. */
+ * queues, a NAME.dlq and topics. A range can also continue after the topics, and a range of the
+ * default host after the names of another host. */
 static void
 find_next_range(const struct name_walk *w, char ret_bound[BOUND_BYTES])
 {
-    static const char *const forms[][2] = {
-        {"", ""}, {"", SUBSCRIPTION_DLQ_SUFFIX}, {TOPIC_NAME_PREFIX, ""}};
+    const struct slice host = virtual_host_split(w->at.name).host;
     (void)snprintf(ret_bound, BOUND_BYTES, "%s" PAST,
                    name_is_topic(w->at.name) ? TOPIC_NAME_PREFIX : "");
     for (unsigned i = 0; i < w->viewer->rule_count; i++) {
         const struct access_rule *rule = &w->viewer->rules[i];
-        for (size_t k = 0; k < sizeof forms / sizeof forms[0]; k++) {
+        const struct hosted_name pattern = access_rule_pattern(w->viewer, rule);
+        for (int form = 0; form < FORMS; form++) {
             char start[BOUND_BYTES];
             work_charge(w->broker, WORK_VISIT_STEPS);
-            (void)snprintf(start, sizeof start, "%s%.*s%s", forms[k][0], (int)rule->pattern_size,
-                           w->viewer->patterns + rule->pattern_offset, forms[k][1]);
+            size_t size =
+                virtual_host_join(pattern.host, pattern.name, form == FORM_TOPIC, start).size;
+            if (form == FORM_DLQ)
+                memcpy(start + size, SUBSCRIPTION_DLQ_SUFFIX, sizeof SUBSCRIPTION_DLQ_SUFFIX);
+            if (host.size > 0 && pattern.host.size == 0 && rule->is_prefix &&
+                slice_begins_with(w->at.name, start))
+                (void)put_past(w, PAST, start);
             if (slice_compare(slice_from_text(start), w->at.name) > 0 &&
                 strcmp(start, ret_bound) < 0)
                 memcpy(ret_bound, start, strlen(start) + 1);
@@ -111,7 +129,9 @@ skip_to(const struct name_walk *w, char buffer[BOUND_BYTES])
     if (w->omits_topics && name_is_topic(name))
         return TOPIC_NAME_PREFIX PAST;
     if (w->omits_reserved && name_is_reserved(name))
-        return name_is_topic(name) ? TOPIC_NAME_PREFIX RESERVED_PREFIX PAST : RESERVED_PREFIX PAST;
+        return put_past(w, RESERVED_PREFIX PAST, buffer);
+    if (w->omits_hosts && virtual_host_split(name).host.size > 0)
+        return put_past(w, PAST, buffer);
     if (w->viewer == NULL || (access_permissions(w->viewer, name) & w->permissions) != 0 ||
         access_allows(w->broker->state, w->viewer, (const char *)name.data, w->permissions))
         return NULL;
@@ -128,7 +148,7 @@ name_walk_next(struct name_walk *w)
         w->node = seek(w, w->prefix, 0);
     else
         w->node = seek(w, w->at.name, w->at.part);
-    while (w->node != NULL) { /* Bounded by the number of ranges. */
+    while (w->node != NULL) { /* Bounded by the number of ranges and hosts. */
         char buffer[BOUND_BYTES];
         work_charge(w->broker, WORK_VISIT_STEPS);
         w->at = entry_of(w->index, w->node);

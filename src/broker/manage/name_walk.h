@@ -2,7 +2,8 @@
  *
  * The rules of an access key cover a few ranges of names. A walk searches for the start of the next
  * range instead of examining the names in between, so its cost does not depend on the number of
- * hidden names. It charges its own work. Core thread only. */
+ * hidden names. Each other host divides a range of the default host. A walk charges its own work.
+ * Core thread only. */
 #ifndef HF_BROKER_NAME_WALK_H
 #define HF_BROKER_NAME_WALK_H
 
@@ -45,6 +46,7 @@ struct name_walk {
     uint8_t permissions;
     bool omits_topics;
     bool omits_reserved;
+    bool omits_hosts; /* If set, the walk has only the names of the default host. */
     /* The current entry. Before the first step, the caller may set the name and the part after
      * which the walk starts. */
     struct name_entry at;

@@ -128,7 +128,7 @@ policies_take_endangered(struct broker *b, struct bytes *ret_list)
 static bool
 is_in_host(const struct queue *q, struct slice host)
 {
-    return slice_equal(metadata_host(metadata_slice(q->metadata)), host);
+    return slice_equal(virtual_host_of(q->name), host);
 }
 
 bool
@@ -240,14 +240,12 @@ warning_for(struct broker *b, const struct queue *q, struct slice host, struct p
 void
 policies_warn(struct broker *b, const struct record_policy *f, struct bytes *out)
 {
-    char prefix[VIRTUAL_HOST_BYTES + 2] = "";
+    char prefix[STORED_NAME_BYTES + 1];
     struct stored_policy *now = f->definition.size > 0 ? policy_new(f) : NULL;
     const struct policy_change change = {policy_find(b->state, f->kind, f->host, f->name), now};
     const uint64_t end_steps = work_turn_steps(b) + WORK_TURN_STEPS;
     unsigned count = 0;
-    if (f->host.size > 0)
-        (void)snprintf(prefix, sizeof prefix, "%.*s.", (int)f->host.size,
-                       (const char *)f->host.data);
+    (void)virtual_host_join(f->host, slice_from_text(""), false, prefix);
     const struct queue *q = state_queue_from(b->state, slice_from_text(prefix), false);
     for (; q != NULL && slice_begins_with(slice_from_text(q->name), prefix);
          q = state_queue_next(q)) {

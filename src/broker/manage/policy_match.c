@@ -168,17 +168,13 @@ override(struct bytes *map, const char *attribute, struct slice value)
     bytes_fini(&declared);
 }
 
-/* Adds the attribute that places a policy's exchange in its host, as a declaration does. */
+/* Adds the attribute that places a policy's alternate exchange in its host, as a declaration does. */
 static void
 locate_exchange(const struct match *m, struct bytes *map, const char *attribute, struct slice name)
 {
     char text[STORED_NAME_BYTES + 1];
     if (strcmp(attribute, METADATA_ALTERNATE) == 0 && name.size > 0)
         override(map, METADATA_ALTERNATE_TOPIC, virtual_host_store_name(m->host, name, true, text));
-    if (strcmp(attribute, METADATA_FORWARD_EXCHANGE) == 0 && m->host.size > 0) {
-        (void)snprintf(text, sizeof text, "%.*s.", (int)m->host.size, (const char *)m->host.data);
-        override(map, METADATA_FORWARD_PREFIX, slice_from_text(text));
-    }
 }
 
 static void
@@ -249,11 +245,12 @@ policy_match(struct state *s,
 {
     const struct slice map = subject.map;
     /* The last two kinds of object have deliberately lost the limits that delete messages. */
-    if (!metadata_has(map, METADATA_HOST) || metadata_has(map, METADATA_IS_COPY) ||
+    if (!metadata_has(map, METADATA_IS_DECLARED) || metadata_has(map, METADATA_IS_COPY) ||
         metadata_has(map, METADATA_STOPS_TTL))
         return false;
     bool is_quorum = slice_equal_text(metadata_attribute(map, QUEUE_TYPE_ARGUMENT), "quorum");
-    struct match m = {s, metadata_host(map), metadata_original_name(map, subject.stored_name),
+    struct match m = {s, virtual_host_split(subject.stored_name).host,
+                      metadata_original_name(map, subject.stored_name),
                       .target = name_is_topic(subject.stored_name) ? TARGET_EXCHANGE
                                 : is_quorum                        ? TARGET_QUORUM
                                                                    : TARGET_CLASSIC};

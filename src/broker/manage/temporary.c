@@ -70,9 +70,15 @@ temporary_create(struct broker *b, struct request *login)
 {
     struct link_fields *link = &login->login->link;
     struct node_fields *node = &login->login->node;
-    const char *prefix = name_is_topic(slice_of(link->name, link->name_size))
-                             ? TOPIC_NAME_PREFIX TEMPORARY_TOPIC_PREFIX
-                             : TEMPORARY_QUEUE_PREFIX;
+    const struct slice given = slice_of(link->name, link->name_size);
+    const struct slice host = virtual_host_split(given).host;
+    bool is_topic = name_is_topic(given);
+    char prefix[STORED_NAME_BYTES + 1];
+    if (host.size > VIRTUAL_HOST_BYTES)
+        return FAILURE_NAME;
+    (void)virtual_host_join(
+        host, slice_from_text(is_topic ? TEMPORARY_TOPIC_PREFIX : TEMPORARY_QUEUE_PREFIX), is_topic,
+        prefix);
     if (!authz_allow_role(b, (struct credential){link->key, link->generation}, prefix,
                           ROLE_PUBLISHER))
         return FAILURE_DENIED;

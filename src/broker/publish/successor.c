@@ -34,7 +34,7 @@ struct survey {
     const struct publish_fields *publish;
     uint64_t account; /* The account of the original. */
     const struct forwarding *forwarding;
-    struct slice only_host; /* Unless it is empty, a destination must be declared in this host. */
+    bool needs_declared; /* If set, a destination must be a declared queue. */
     uint64_t route;
     uint32_t destinations;
     /* The destinations that accept any number of copies without an ack, as dead letters. */
@@ -67,8 +67,7 @@ excludes_cb(void *ctx, const struct queue *q)
     struct survey *v = ctx;
     if (queue_forwards(q) && forwarding_has_left(v->forwarding, name_of(q)))
         return true;
-    if (v->only_host.size > 0 &&
-        !slice_equal(v->only_host, metadata_attribute(metadata_slice(q->metadata), METADATA_HOST)))
+    if (v->needs_declared && !metadata_has(metadata_slice(q->metadata), METADATA_IS_DECLARED))
         return true;
     v->route += digest_mix(0, q->number);
     add_destination(v, q);
@@ -205,7 +204,7 @@ find_target(struct broker *b,
     struct tenant *tenant = creator.size == 0 ? NULL : tenant_find(b->state, creator);
     *s = (struct successor){.to = leader_queue_use(to),
                             .is_by_names = is_by_names,
-                            .host = forward_target_host(target),
+                            .host = target->host,
                             .tenant = tenant != NULL ? tenant : q->tenant};
     return true;
 }
@@ -222,18 +221,15 @@ is_early_retry(const struct broker *b, const struct message *m)
 }
 
 /* With the default exchange of a policy, a publisher can name the destination without any permission
- * on it. RabbitMQ allows that too, but its hosts are separate and have no queues of other protocols.
- * Returns the value for survey.only_host. */
-static struct slice
-confining_host(const struct queue *q, const struct forward_target *target)
+ * on it. RabbitMQ allows that too, but its hosts have no queues of other protocols. Returns the value
+ * for survey.needs_declared. */
+static bool
+needs_declared(const struct queue *q, const struct forward_target *target)
 {
-    const struct slice map = metadata_slice(q->metadata);
     struct slice declared;
     return forward_target_is_by_key(target) &&
-                   !declaration_find(map, METADATA_ATTRIBUTE,
-                                     slice_from_text(METADATA_FORWARD_EXCHANGE), &declared)
-               ? metadata_attribute(map, METADATA_HOST)
-               : slice_of(NULL, 0);
+           !declaration_find(metadata_slice(q->metadata), METADATA_ATTRIBUTE,
+                             slice_from_text(METADATA_FORWARD_EXCHANGE), &declared);
 }
 
 bool
@@ -252,7 +248,8 @@ successor_admit(struct broker *b,
     const struct queue *q = m->queue;
     struct forward_target target;
     work_charge(b, WORK_DECISION_STEPS);
-    if (!successor_is_wanted(m) || !forward_target_get(metadata_slice(q->metadata), &target))
+    if (!successor_is_wanted(m) ||
+        !forward_target_get(q->name, metadata_slice(q->metadata), &target))
         return SUCCESSOR_NONE;
     struct forwarding forwarding = {&m->id,
                                     m->body,
@@ -267,7 +264,7 @@ successor_admit(struct broker *b,
     bool is_repeated = forwarding_is_repeated(&forwarding);
     bool is_by_names = target.exchange.size == 0 && forwarding_has_copies(&forwarding);
     struct survey survey = {b, &ret->publish, m->fields.account, &forwarding,
-                            .only_host = confining_host(q, &target)};
+                            .needs_declared = needs_declared(q, &target)};
     if (!target.has_key)
         target.key = forwarding_routing_key(&forwarding);
     if (target.key.size > ORIGINAL_NAME_BYTES || !find_target(b, q, &target, is_by_names, ret))

@@ -69,22 +69,16 @@ decode_segment(struct slice text, struct amqp_segment *ret)
     return utf8_is_valid(amqp_segment_slice(ret));
 }
 
-/* Stores a name that is valid in Holdfast. A reserved name belongs to no host. */
+/* Stores a name that is valid in Holdfast. The broker checks its other characters. */
 static struct amqp_error
 put_name(struct slice name, struct slice host, struct amqp_address *address)
 {
-    size_t host_size = host.size == 0 || name_is_reserved(name) ? 0 : host.size + 1;
-    size_t topic_size = address->is_topic ? TOPIC_NAME_PREFIX_BYTES : 0;
-    if (host_size + name.size > (address->is_topic ? TOPIC_NAME_BYTES : LIMIT_QUEUE_NAME_BYTES) ||
-        contains(name, '\0') || name_is_topic(name))
+    if (contains(name, VIRTUAL_HOST_SEPARATOR) || contains(name, '\0') || name_is_topic(name))
         return amqp_error_of(FAILURE_NAME);
-    char *at = mempcpy(address->name, TOPIC_NAME_PREFIX, topic_size);
-    if (host_size > 0) {
-        at = mempcpy(at, host.data, host.size);
-        *at++ = '.';
-    }
-    memcpy(at, name.data, name.size);
-    address->name_size = (uint16_t)(topic_size + host_size + name.size);
+    size_t size = virtual_host_join(host, name, address->is_topic, address->name).size;
+    if (size == 0 || (!address->is_topic && size > LIMIT_QUEUE_NAME_BYTES))
+        return amqp_error_of(FAILURE_NAME);
+    address->name_size = (uint16_t)size;
     return AMQP_NO_ERROR;
 }
 
@@ -100,7 +94,7 @@ parse_encoded_queue(struct slice text, struct slice host, struct amqp_address *a
     struct slice stored = virtual_host_store_target(host, name, address->name);
     address->name_size = (uint16_t)stored.size;
     /* A link cannot record the original name that a hashed name stands for. */
-    address->must_exist = !slice_equal(name_without_host(stored, host), name);
+    address->must_exist = !slice_equal(virtual_host_split(stored).name, name);
     return AMQP_NO_ERROR;
 }
 
@@ -133,7 +127,7 @@ amqp_address_parse(struct slice text,
     bool is_plain = form->kind == NODE_CHOSEN_BY_CLIENT;
     /* For a reserved name, the prefix shows whether it is a topic, so ignore what the
      * client has declared. */
-    if (name_is_reserved(text))
+    if (slice_begins_with(text, RESERVED_PREFIX))
         wants_topic = slice_begins_with(text, TEMPORARY_TOPIC_PREFIX);
     bool is_topic =
         is_plain ? wants_topic : form->kind == NODE_TOPIC || form->kind == NODE_EXCHANGE;

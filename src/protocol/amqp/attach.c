@@ -140,8 +140,7 @@ amqp_attach_replied(struct amqp *a, struct amqp_link *link, const struct request
     (void)!amqp_read(&stored, &performative);
     (void)read_attach(&performative, &attach);
     if (node->address_size > 0)
-        attach.ours.address = name_without_host(slice_of(node->address, node->address_size),
-                                                slice_from_text(a->host));
+        attach.ours.address = virtual_host_split(slice_of(node->address, node->address_size)).name;
     if (link->is_producer)
         link->max_message_bytes = reply->number;
     send_attach_reply(a, link, &attach,
@@ -190,7 +189,7 @@ resolve(const struct amqp *a,
     struct amqp_error address_error =
         amqp_address_parse(attach->ours.address, slice_from_text(a->host),
                            attach->ours.capabilities & AMQP_CAP_TOPIC, ret_address);
-    link->node_request = amqp_node_resolve(attach, ret_address);
+    link->node_request = amqp_node_resolve(a, attach, ret_address);
     if (link->node_request == NODE_TEMPORARY || link->node_request == NODE_LOOK_UP)
         address_error = AMQP_NO_ERROR;
     link->options = ret_address->options;

@@ -347,7 +347,9 @@ struct amqp_error amqp_link_denial(const struct amqp_link *link);
  * as a new temporary queue. `address` is the parsed address of the attach. If the
  * result is NODE_TEMPORARY or NODE_LOOK_UP, the client has given no address, and this
  * function overwrites *address with the values for that kind of link. */
-enum node_request amqp_node_resolve(const struct amqp_attach *attach, struct amqp_address *address);
+enum node_request amqp_node_resolve(const struct amqp *a,
+                                    const struct amqp_attach *attach,
+                                    struct amqp_address *address);
 /* Returns true if the connection must call amqp_register() before the link logs in. */
 bool amqp_node_needs_registration(const struct amqp_link *link, const struct amqp_attach *attach);
 /* Fills in the fields of a link's login that describe a temporary queue or a topic

@@ -13,7 +13,7 @@
 #include <string.h>
 
 /* The name of a subscriber's queue includes at most this many bytes of the client id
- * and of the subscription name. */
+ * and of the subscription name. A long virtual host leaves less room. */
 #define SHOWN_CLIENT_BYTES 24
 #define SHOWN_NAME_BYTES   40
 
@@ -23,7 +23,7 @@
  * value is an empty list with the descriptor `code`. */
 #define ENCODED_POLICY(code) "\xc1\x16\2\xa3\17lifetime-policy\0\x53" code "\x45"
 
-_Static_assert(sizeof DURABLE_PREFIX + SHOWN_CLIENT_BYTES + SHOWN_NAME_BYTES + 2 + UUID_TEXT_SIZE <=
+_Static_assert(VIRTUAL_HOST_BYTES + sizeof DURABLE_PREFIX + 2 + UUID_TEXT_SIZE <=
                    LIMIT_QUEUE_NAME_BYTES,
                "the name of a subscriber's queue must be valid");
 
@@ -64,6 +64,17 @@ put_shown(char *at, struct slice text, size_t max_bytes)
     return at;
 }
 
+/* Stores the prefix of a reserved name in the connection's host, and returns its size. */
+static uint16_t
+put_prefix(const struct amqp *a, const char *prefix, bool is_topic, char *out)
+{
+    char name[STORED_NAME_BYTES + 1];
+    size_t size =
+        virtual_host_join(slice_from_text(a->host), slice_from_text(prefix), is_topic, name).size;
+    memcpy(out, name, size);
+    return (uint16_t)size;
+}
+
 /* Stores the name of a durable or shared subscriber's queue in `fields`. The final digest makes the
  * name unique. It begins with the number of the access key, so that the broker notices when that
  * key is deleted. The texts before the digest only help operators to recognize the queue. */
@@ -85,9 +96,12 @@ name_subscriber(const struct amqp *a,
         name.size = (size_t)(bar - name.data);
     struct uuid digest = amqp_digest(a, is_global ? NULL : &a->container, name);
     put_u32(digest.b, __builtin_bswap32(fields->key));
-    char *at = mempcpy(fields->name, prefix, strlen(prefix));
-    at = put_shown(at, slice_from_text(is_global ? "global" : a->user.name), SHOWN_CLIENT_BYTES);
-    at = put_shown(at, name, SHOWN_NAME_BYTES);
+    size_t prefix_size = put_prefix(a, prefix, false, fields->name);
+    size_t room = LIMIT_QUEUE_NAME_BYTES - prefix_size - 2 - UUID_TEXT_SIZE;
+    size_t client_bytes = min_u64(SHOWN_CLIENT_BYTES, room / 2);
+    char *at = put_shown(fields->name + prefix_size,
+                         slice_from_text(is_global ? "global" : a->user.name), client_bytes);
+    at = put_shown(at, name, min_u64(SHOWN_NAME_BYTES, room - client_bytes));
     uuid_format(&digest, at);
     fields->name_size = (uint16_t)(at + UUID_TEXT_SIZE - fields->name);
 }
@@ -95,7 +109,9 @@ name_subscriber(const struct amqp *a,
 /* --- Attach and detach --- */
 
 enum node_request
-amqp_node_resolve(const struct amqp_attach *attach, struct amqp_address *address)
+amqp_node_resolve(const struct amqp *a,
+                  const struct amqp_attach *attach,
+                  struct amqp_address *address)
 {
     const struct amqp_terminus *t = &attach->ours;
     /* The address forms queues/NAME and topics/NAME have no link options and cannot be
@@ -104,12 +120,10 @@ amqp_node_resolve(const struct amqp_attach *attach, struct amqp_address *address
         /* A consumer cannot receive from a topic directly, so a dynamic source is a queue. */
         bool is_topic =
             attach->is_producer && (t->capabilities & (AMQP_CAP_TEMPORARY_TOPIC | AMQP_CAP_TOPIC));
-        const char *prefix =
-            is_topic ? TOPIC_NAME_PREFIX TEMPORARY_TOPIC_PREFIX : TEMPORARY_QUEUE_PREFIX;
         *address = (struct amqp_address){.options = LINK_OPTIONS_ALL | LINK_CREATES_NODE,
-                                         .is_topic = is_topic,
-                                         .name_size = (uint16_t)strlen(prefix)};
-        memcpy(address->name, prefix, address->name_size);
+                                         .is_topic = is_topic};
+        address->name_size = put_prefix(
+            a, is_topic ? TEMPORARY_TOPIC_PREFIX : TEMPORARY_QUEUE_PREFIX, is_topic, address->name);
         return NODE_TEMPORARY;
     }
     if (attach->is_producer)
@@ -145,8 +159,7 @@ fill_subscriber(const struct amqp *a, const struct amqp_attach *attach, struct l
                         &login->link);
         return;
     }
-    login->link.name_size = sizeof SUBSCRIBER_PREFIX - 1;
-    memcpy(login->link.name, SUBSCRIBER_PREFIX, login->link.name_size);
+    login->link.name_size = put_prefix(a, SUBSCRIBER_PREFIX, false, login->link.name);
 }
 
 void

@@ -77,9 +77,11 @@ link_new(struct amqp091_channel *ch,
     struct amqp091 *a = ch->connection;
     char buffer[STORED_NAME_BYTES + 1];
     struct access_verdict verdict = {0};
+    const struct slice host = slice_from_text(a->host);
     struct slice stored =
-        is_for_replies(m) ? slice_from_text(TEMPORARY_QUEUE_PREFIX)
-                          : virtual_host_store_name(slice_from_text(a->host), queue, false, buffer);
+        is_for_replies(m)
+            ? virtual_host_join(host, slice_from_text(TEMPORARY_QUEUE_PREFIX), false, buffer)
+            : virtual_host_store_name(host, queue, false, buffer);
     if (!amqp_user_may(&a->user, stored, ACCESS_CONSUME, &verdict)) {
         amqp091_refuse(ch, FAILURE_DENIED, "queue", queue);
         return NULL;

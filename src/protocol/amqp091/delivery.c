@@ -169,12 +169,12 @@ on_login(struct amqp091_link *link, const struct request *r)
         return;
     }
     const struct node_fields *node = &r->login->node;
-    size_t skipped = strlen(TEMPORARY_QUEUE_PREFIX);
-    if (node->address_size > skipped) {
+    struct slice name = virtual_host_split(slice_of(node->address, node->address_size)).name;
+    if (slice_skip_prefix(&name, TEMPORARY_QUEUE_PREFIX)) {
         struct bytes *address = &ch->consumers->reply_address;
         address->size = 0;
         bytes_put_text(address, DIRECT_REPLY_NAME ".");
-        bytes_put(address, node->address + skipped, node->address_size - skipped);
+        bytes_put_slice(address, name);
     }
     link->capacity = r->login->settings.max_capacity;
     ch->is_suspended = link->is_for_gets;

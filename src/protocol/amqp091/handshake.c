@@ -122,9 +122,8 @@ on_open(struct amqp091 *a, const struct amqp091_method *m)
     struct stream *s = a->stream;
     struct slice host;
     if (!virtual_host_parse(m->virtual_host, &host)) {
-        amqp091_close(a, m->id, AMQP091_NOT_ALLOWED,
-                      "vhost '%.*s' is invalid: use up to %u letters, digits, '-' and '_'",
-                      AMQP091_TEXT(m->virtual_host), VIRTUAL_HOST_BYTES);
+        amqp091_close(a, m->id, AMQP091_NOT_ALLOWED, "vhost '%.*s' is invalid: " VIRTUAL_HOST_RULE,
+                      AMQP091_TEXT(m->virtual_host));
         return;
     }
     if (!s->ops->admit(s, a->user.credential.key)) {

@@ -144,16 +144,14 @@ static void
 declare(struct amqp091_channel *ch, const struct amqp091_method *m)
 {
     struct amqp091 *a = ch->connection;
-    struct queue_declaration d = {.host = slice_from_text(a->host),
-                                  .is_durable = m->durable,
-                                  .is_exclusive = m->exclusive,
-                                  .is_auto_delete = m->auto_delete};
+    struct queue_declaration d = {
+        .is_durable = m->durable, .is_exclusive = m->exclusive, .is_auto_delete = m->auto_delete};
     struct argument_error error = {NULL, NULL};
     struct amqp091_field field;
     for (struct slice rest = m->arguments; amqp091_table_next(&rest, &field);)
         (void)declaration_add_argument(&d, field.name, argument_of(&field));
-    struct api_request *r =
-        declaration_new(API_DECLARE, amqp091_channel_id(ch), d.host, m->queue, false);
+    struct api_request *r = declaration_new(API_DECLARE, amqp091_channel_id(ch),
+                                            slice_from_text(a->host), m->queue, false);
     if (r != NULL) {
         if (a->options->may_create)
             r->flags |= API_MAY_CREATE;

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/text/split.h"
 #include "base/text/text.h"
+#include "base/text/virtual_host.h"
 #include "protocol/http/header.h"
 #include "protocol/smq/signature.h"
 
@@ -84,11 +85,12 @@ operation_of(const struct http_request *r, bool has_queue, bool is_messages)
 static bool
 is_name_char(uint8_t c, bool is_new)
 {
-    return ascii_is_alnum(c) || c == '-' || (!is_new && (c == '_' || c == '.'));
+    return ascii_is_alnum(c) || c == '-' ||
+           (!is_new && (name_allows_byte(c) || c == VIRTUAL_HOST_SEPARATOR));
 }
 
 /* Decodes and validates the queue name. A new name must follow SMQ's rules. Other
- * operations also accept _ and . so that they can address queues that were created
+ * operations also accept _, . and ~ so that they can address queues that were created
  * through other interfaces. */
 static enum smq_code
 read_queue(struct smq_request_state *a, struct slice encoded)

@@ -55,7 +55,7 @@ queue_dead_route(const struct queue *q, enum dead_reason reason)
     struct slice limit = metadata_attribute(map, METADATA_DELIVERY_LIMIT);
     bool has_convention =
         reason == DEAD_NACK
-            ? metadata_has(map, METADATA_HOST) || metadata_has(map, METADATA_DROPS_REJECTED)
+            ? metadata_has(map, METADATA_IS_DECLARED) || metadata_has(map, METADATA_DROPS_REJECTED)
             : limit.size > 0 && limit.data[0] != '-' &&
                   q->settings[SETTING_MAX_DELIVERIES] != MAX_DELIVERIES_AUTO;
     bool is_deleted =

@@ -101,17 +101,17 @@ test("exchanges keep their names, flags and bindings in a restore and a move", a
   await channel.unbindQueue("out", long, "a.2");
   await channel.bindQueue("out", "rest", "");
   const listed = ctl("subscription", "list", "--json").stdout;
-  assert.match(listed, /topics\/shop\.middle/);
+  assert.match(listed, /topics\/shop~middle/);
   assert.doesNotMatch(listed, /queue_missing/);
 
   succeeds(ctl("backup", "exchanges.backup"));
   await channel.deleteExchange("middle");
-  succeeds(ctl("topic", "restore", "shop.middle", "exchanges.backup"));
+  succeeds(ctl("topic", "restore", "shop~middle", "exchanges.backup"));
   await check(channel);
   await rabbit.closeAll();
 
-  fails(move("queue", "shop.out"), /would stay/);
-  succeeds(move("topic", "shop.middle", "--keys", "ignore"));
+  fails(move("queue", "shop~out"), /would stay/);
+  succeeds(move("topic", "shop~middle", "--keys", "ignore"));
   await check(await open(target));
 });
 

@@ -55,26 +55,55 @@ test("every form of address stays in the connection's virtual host", async () =>
   transaction.send(await shop.senderTo("jobs"), { body: "transaction" });
   await transaction.commit();
   await shop.senderTo("topic://news");
-  assert.deepEqual([messagesIn("shop.jobs"), messagesIn("jobs")], [6, 0]);
-  ctl("topic", "show", "shop.news");
+  assert.deepEqual([messagesIn("shop~jobs"), messagesIn("jobs")], [6, 0]);
+  ctl("topic", "show", "shop~news");
   assert.equal((await receive(shop, "/queues/jobs")).body, "jobs");
 
   for (const connection of [await open("/"), await open("", { hostname: "mq.example.net" })])
     await (await connection.senderTo("/queues/jobs")).send({ body: "default" });
   assert.equal(messagesIn("jobs"), 2);
-  for (const host of ["a.b", "amq", "_amqp", "x".repeat(65)])
+  for (const host of ["a~b", "a/b", "_amqp.x", "x".repeat(65)])
     assert.match(await open(host).then((connection) => connection.ended(), String), /not-allowed: .*vhost/);
 });
 
-test("a temporary queue is reachable from every host", async () => {
-  const replies = await (await open("shop")).receiver("", { source: { dynamic: true } });
-  const { address } = replies.rhea.remote.attach.source;
-  const other = await open("other");
-  for (const target of [address, `/queues/${address}`]) {
-    await (await other.senderTo(target)).send({ body: target });
-    assert.equal((await replies.receive()).body, target);
-    await assert.rejects(other.receiver("", { source: target }));
+test("no form of address accepts the separator of a stored name", async () => {
+  await (await channel("vault")).assertQueue("gold");
+  await (await channel("vault")).assertExchange("news", "fanout");
+  const outsider = await open("/");
+  const queues = ["", "queue://", "queues/", "/queues/"].map((form) => `${form}vault~gold`);
+  const topics = ["topic://", "topics/", "/exchanges/"].map((form) => `${form}vault~news`);
+  for (const address of [...queues, "/queues/vault%7Egold", ...topics]) {
+    await assert.rejects(outsider.senderTo(address), address);
+    await assert.rejects(outsider.receiver("", { source: address }), address);
+    await assert.rejects((await outsider.relay()).send({ to: address, body: "in" }), address);
   }
+  assert.equal(messagesIn("vault~gold"), 0);
+});
+
+test("a temporary queue is reachable only from its own host", async () => {
+  const host = "h".repeat(64);
+  const replies = await (await open(host)).receiver("", { source: { dynamic: true } });
+  const { address } = replies.rhea.remote.attach.source;
+  const neighbor = await open(host);
+  for (const target of [address, `/queues/${address}`]) {
+    for (const other of ["/", "other"]) await assert.rejects((await open(other)).senderTo(target), /not-found/);
+    await (await neighbor.senderTo(target)).send({ body: target });
+    assert.equal((await replies.receive()).body, target);
+    await assert.rejects(neighbor.receiver("", { source: target }));
+  }
+});
+
+test("the queue of a subscriber belongs to its host, however long the names are", async () => {
+  const host = "s".repeat(64);
+  const connection = await open(host, { container_id: "c".repeat(100) });
+  const source = { address: "topic://feed", durable: 1, expiry_policy: "never" };
+  const subscribers = [
+    await connection.receiver("", { name: "n".repeat(100), source }),
+    await connection.receiver("", { source: "topic://feed" }),
+  ];
+  await (await connection.senderTo("topic://feed")).send({ body: "news" });
+  for (const subscriber of subscribers) assert.equal((await subscriber.receive()).body, "news");
+  assert.equal(ctl("subscription", "list", "--prefix", `${host}~_amqp.`).subscriptions.length, 2);
 });
 
 test("durable subscribers with the same names in two hosts keep their own messages", async () => {
@@ -124,7 +153,7 @@ test("an exchange routes by the key in the address, which consumers of both vers
   await transaction.commit();
   await (await shop.senderTo("/exchanges/all%20events")).send({ body: "no key" });
   assert.deepEqual(
-    ["old", "new", "none", "empty"].map((queue) => messagesIn(`shop.${queue}`)),
+    ["old", "new", "none", "empty"].map((queue) => messagesIn(`shop~${queue}`)),
     [3, 3, 0, 1],
   );
 
@@ -162,7 +191,7 @@ test("the outcome tells a sender that no queue, or not every queue, has its mess
   await bind(ch, "small", "amq.fanout", "", { queueOptions: { maxLength: 1, overflow: "reject-publish" } });
   await sender.send({ body: "first" });
   await assert.rejects(sender.send({ body: "second" }), /resource-limit-exceeded/);
-  assert.deepEqual([messagesIn("depot.large"), messagesIn("depot.small")], [2, 1]);
+  assert.deepEqual([messagesIn("depot~large"), messagesIn("depot~small")], [2, 1]);
 
   await assert.rejects(depot.senderTo("/exchanges/missing/key"), /not-found/);
   await assert.rejects((await depot.relay()).send({ to: "/exchanges/missing/key" }), /not-found/);
@@ -171,7 +200,7 @@ test("the outcome tells a sender that no queue, or not every queue, has its mess
   await ch.assertExchange("inner", "fanout", { internal: true });
   await ch.bindQueue("large", "inner", "");
   await assert.rejects((await depot.senderTo("/exchanges/inner")).send({ body: "in" }), /internal/);
-  assert.equal(messagesIn("depot.large"), 2);
+  assert.equal(messagesIn("depot~large"), 2);
 });
 
 test("permissions apply to the stored names behind the addresses", async () => {
@@ -181,12 +210,12 @@ test("permissions apply to the stored names behind the addresses", async () => {
     await bind(ch, "q", "x", "");
     await bind(ch, "q", "amq.topic", "#");
   }
-  const key = keyFor("tenant", "own.*:publish");
+  const key = keyFor("tenant", "own~*:publish");
   const addresses = ["q", "/queues/q", "/queues/%71", "/exchanges/x/k", "/exchanges/amq.topic/k"];
   for (const host of ["foreign", "/"]) {
     const connection = await open(host, { key });
     const relay = await connection.relay();
-    for (const address of [...addresses, "/exchanges/amq.direct", "/queues/..%2Fown.q"]) {
+    for (const address of [...addresses, "/exchanges/amq.direct", "/queues/..%2Fown~q"]) {
       await assert.rejects(connection.senderTo(address), /unauthorized-access/, address);
       await assert.rejects(relay.send({ to: address }), /unauthorized-access/, address);
     }
@@ -196,10 +225,10 @@ test("permissions apply to the stored names behind the addresses", async () => {
   const senders = await Promise.all(addresses.map((address) => own.senderTo(address)));
   for (const sender of senders) await sender.send({ body: "allowed" });
 
-  ctl("key", "set", "tenant", "--allow", "own.other:publish");
+  ctl("key", "set", "tenant", "--allow", "own~other:publish");
   // The link to a standard exchange stays attached.
   const standard = senders.pop();
   for (const sender of senders) assert.match(await sender.ended(), /unauthorized-access/);
   await assert.rejects(standard.send({ body: "revoked" }), /unauthorized-access/);
-  assert.deepEqual(["own.q", "foreign.q", "q"].map(messagesIn), [addresses.length, 0, 0]);
+  assert.deepEqual(["own~q", "foreign~q", "q"].map(messagesIn), [addresses.length, 0, 0]);
 });

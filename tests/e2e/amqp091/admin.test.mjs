@@ -84,18 +84,19 @@ test("an export restores declarations, settings and bindings exactly", async () 
     await shop.bindQueue("c.fifo", "lost\0", "", typed);
     await shop.bindQueue("c.fifo", "lost\0", "", { region: "eu", n: 100000, list: [true, null, 0.5] });
     await shop.bindExchange("Order:Paid", "later", "eu.de");
-    await other.bindQueue("demo", "shop.Order:Paid", "us");
+    await other.assertExchange("home", "topic");
+    await other.bindQueue("demo", "home", "us");
   }
   await declare();
-  ctl("queue", "set", "shop.c.fifo", "max-length=7");
+  ctl("queue", "set", "shop~c.fifo", "max-length=7");
   const first = exported();
-  assert.deepEqual(first.queues["shop.c.fifo"].settings, { "max-length": 7 });
+  assert.deepEqual(first.queues["shop~c.fifo"].settings, { "max-length": 7 });
   assert.deepEqual([first.bindings.length, first.subscriptions], [6, {}]);
   assert.ok(first.bindings.some((binding) => binding.arguments?.region === "eu"));
   assert.equal(apply(first, "--prune"), "no changes\n");
 
   apply(initial, "--prune");
-  ctl("topic", "delete", "shop.amq.direct", "--yes");
+  ctl("topic", "delete", "shop~amq.direct", "--yes");
   assert.deepEqual(exported(), initial);
   apply(first);
   assert.deepEqual(exported(), first);
@@ -109,8 +110,8 @@ test("an export restores declarations, settings and bindings exactly", async () 
   await shop.bindQueue("a@b", "Order:Paid", "extra");
   assert.equal(apply(first), "no changes\n");
   assert.match(apply(first, "--prune"), /^delete binding .* "extra"\n1 change applied/);
-  apply({ queues: { "shop.c.fifo": {} } });
-  assert.deepEqual(exported().queues["shop.c.fifo"], { declaration: first.queues["shop.c.fifo"].declaration });
+  apply({ queues: { "shop~c.fifo": {} } });
+  assert.deepEqual(exported().queues["shop~c.fifo"], { declaration: first.queues["shop~c.fifo"].declaration });
 });
 
 test("the bindings of one pair may exceed a page and a request", async () => {
@@ -156,22 +157,14 @@ test("a list of bindings continues within an exchange, also after a deleted dest
   assert.deepEqual(listed, all);
 });
 
-test("a binding between hosts can be exported and applied, whatever its names are", async () => {
-  const [shop, other] = [await channel("shop"), await channel("/")];
-  await shop.assertExchange("x", "direct");
-  await other.assertQueue("shop.");
-  await other.bindQueue("shop.", "shop.x", "");
-  assert.equal(apply(exported(), "--prune"), "no changes\n");
-});
-
 test("an export can be applied after a restore under another name", async () => {
   await (await channel("shop")).assertQueue("q", { deadLetterExchange: "x" });
   const backup = join(cluster.dir, "q.backup");
-  ok("backup", backup, "--queue", "shop.q");
-  for (const name of ["shop.copy", "copy"]) ok("queue", "restore", "shop.q", backup, "--as", name);
+  ok("backup", backup, "--queue", "shop~q");
+  for (const name of ["shop~copy", "copy"]) ok("queue", "restore", "shop~q", backup, "--as", name);
   const all = exported();
   assert.equal(apply(all), "no changes\n");
-  assert.deepEqual(all.queues["shop.copy"].declaration, { vhost: "shop", name: "copy", durable: true, arguments: {} });
+  assert.deepEqual(all.queues["shop~copy"].declaration, { vhost: "shop", name: "copy", durable: true, arguments: {} });
 });
 
 test("a wrong declaration or binding changes nothing", () => {
@@ -217,7 +210,7 @@ test("a file needs the permissions of a client, and says what happens to the rou
 
 test("a file from RabbitMQ adds what is supported, and lists the rest", async () => {
   const rabbit = JSON.parse(readFileSync(join(root, "tests/fuzz/corpus/definitions/rabbitmq")));
-  rabbit.queues.push({ name: "a\nb", vhost: "a.b" });
+  rabbit.queues.push({ name: "a\nb", vhost: "a b" });
   rabbit.exchanges.push({ name: "hash", vhost: "/", type: "x-consistent-hash" });
   refused(rabbit, /--prune would delete the access keys/, "--prune");
   refused(rabbit, /skip exchange 'hash'.*\(affects messages\).*6 skips would change .*--skip-unsupported/s);
@@ -237,13 +230,13 @@ test("a file from RabbitMQ adds what is supported, and lists the rest", async ()
   ]);
   const shop = await channel("shop");
   await shop.assertQueue("a b", { messageTtl: 5000, deadLetterExchange: "", deadLetterRoutingKey: "q" });
-  ctl("queue", "set", "shop.q", "message-ttl-ms=unlimited");
+  ctl("queue", "set", "shop~q", "message-ttl-ms=unlimited");
   await publish(shop, "amq.topic", "a.b", "a");
   assert.equal((await shop.purgeQueue("q")).messageCount, 1);
-  ctl("queue", "set", "shop.q", "max-length=7");
+  ctl("queue", "set", "shop~q", "max-length=7");
   assert.match(apply(rabbit, "--skip-unsupported"), /^(skip .*\n){10}no changes\n$/);
-  rabbit.queues.push({ name: "shop.q", vhost: "/" });
-  refused(rabbit, /duplicate name 'shop.q': a vhost is a name prefix/);
+  rabbit.queues.push({ name: "q", vhost: "/shop" });
+  refused(rabbit, /duplicate name 'shop~q': .* are the same vhost/);
 });
 
 test("imported policies take effect, match plain declarations, and survive an export", async () => {
@@ -279,33 +272,33 @@ test("imported policies take effect, match plain declarations, and survive an ex
   assert.match(apply(rabbit), /^create policy \^w of shop$/m);
   await check();
   assert.match(apply(rabbit), /no changes\n$/);
-  assert.match(ok("queue", "show", "shop.work"), /^ {2}x-max-length '1' comes from the policy$/m);
+  assert.match(ok("queue", "show", "shop~work"), /^ {2}x-max-length '1' comes from the policy$/m);
   const first = exported();
-  assert.equal(first.queues["shop.work"].settings, undefined);
+  assert.equal(first.queues["shop~work"].settings, undefined);
   assert.equal(apply(first), "no changes\n");
   apply(initial, "--prune");
   apply(first);
   assert.deepEqual(exported(), first);
   await check();
 
-  first.queues["shop.work"].settings = { "max-length": 3 };
+  first.queues["shop~work"].settings = { "max-length": 3 };
   first.policies.shop["^w"].definition["max-length"] = 2;
   apply(first);
-  assert.equal(ctl("queue", "show", "shop.work").settings["max-length"], 3);
+  assert.equal(ctl("queue", "show", "shop~work").settings["max-length"], 3);
 
   const backup = join(cluster.dir, "work.backup");
-  ok("backup", backup, "--queue", "shop.work");
-  ok("queue", "restore", "shop.work", backup, "--as", "shop.copy");
+  ok("backup", backup, "--queue", "shop~work");
+  ok("queue", "restore", "shop~work", backup, "--as", "shop~copy");
   await (await channel("shop")).assertQueue("copy");
   ok("policy", "set", "all", ".*", '{"max-length":0}', "--vhost=shop");
-  assert.match(ok("queue", "show", "shop.copy"), /^no policy applies, because this is a restored copy$/m);
+  assert.match(ok("queue", "show", "shop~copy"), /^no policy applies, because this is a restored copy$/m);
 
-  ok("queue", "delete", "shop.work", "--yes");
+  ok("queue", "delete", "shop~work", "--yes");
   for (const name of ["all", "^w"]) ok("policy", "delete", name, "--vhost=shop");
-  ok("queue", "restore", "shop.work", backup);
-  assert.match(ctl("queue", "show", "shop.work").on_failure, /goes to the exchange shop\.rest/);
+  ok("queue", "restore", "shop~work", backup);
+  assert.match(ctl("queue", "show", "shop~work").on_failure, /goes to the exchange shop~rest/);
   ok("policy", "set", "new", "work", '{"max-length":4}', "--vhost=shop");
-  assert.deepEqual(valuesOf("shop.work"), { "x-max-length": "4" });
+  assert.deepEqual(valuesOf("shop~work"), { "x-max-length": "4" });
 });
 
 test("an import gives its policies to declared objects, and a second one changes them", async () => {
@@ -322,7 +315,7 @@ test("an import gives its policies to declared objects, and a second one changes
     await ch.assertQueue("work", { arguments: own });
     await ch.assertExchange("in", "direct");
   }
-  const shown = () => exported().queues["shop.work"];
+  const shown = () => exported().queues["shop~work"];
   await declare();
   await ch.assertExchange("rest", "fanout");
   await ch.assertQueue("failed");
@@ -330,7 +323,7 @@ test("an import gives its policies to declared objects, and a second one changes
   const failed = await consume(ch, "failed", { noAck: true });
   const nextFailed = async () => String((await failed.take(1))[0].content);
   for (const body of ["dead", "dropped", "rejected"]) await publish(ch, "", "work", body);
-  ctl("queue", "set", "shop.work", "on-reject=dead");
+  ctl("queue", "set", "shop~work", "on-reject=dead");
   ch.reject(await ch.get("work"), false);
   await ch.checkQueue("work");
 
@@ -346,27 +339,27 @@ test("an import gives its policies to declared objects, and a second one changes
   assert.equal(await nextFailed(), "rejected");
   await publish(ch, "in", "", "unroutable");
   assert.equal(await nextFailed(), "unroutable");
-  assert.equal(valuesOf("shop.work")["x-consumer-timeout"], "60000");
+  assert.equal(valuesOf("shop~work")["x-consumer-timeout"], "60000");
 
-  ctl("queue", "set", "shop.work", "max-length=2");
+  ctl("queue", "set", "shop~work", "max-length=2");
   assert.match(apply(first), /no changes\n$/);
   assert.match(apply(file(null)), /^no changes\n$/);
   assert.equal(shown().settings["max-length"], 2);
   apply(file({ "message-ttl": 9000, "alternate-exchange": "other" }));
   await declare();
-  assert.deepEqual(valuesOf("shop.work"), { "x-message-ttl": "9000" });
+  assert.deepEqual(valuesOf("shop~work"), { "x-message-ttl": "9000" });
   assert.deepEqual(Object.keys(shown().settings), ["on-reject"]);
   apply(file({ "max-length": 9 }));
-  assert.deepEqual(valuesOf("shop.work"), {});
+  assert.deepEqual(valuesOf("shop~work"), {});
 
-  ctl("queue", "set", "shop.work", "dead-letter-queue=shop.failed");
+  ctl("queue", "set", "shop~work", "dead-letter-queue=shop~failed");
   apply(first);
   assert.match(
-    ctl("queue", "show", "shop.work").policy_note,
+    ctl("queue", "show", "shop~work").policy_note,
     /'p' is skipped, because a queue with a dead-letter-queue/,
   );
   ok("definitions", "apply", write("expires.json", JSON.stringify(file({ expires: 1 }))));
-  await until(() => !ok("queue", "list").includes("shop.work"));
+  await until(() => !ok("queue", "list").includes("shop~work"));
 });
 
 test("an import creates its bindings before a policy dead-letters the messages of an existing queue", async () => {
@@ -419,7 +412,7 @@ test("a policy that may delete messages warns, is audited and logged, and spares
 });
 
 test("policy set refuses what it cannot do, and needs permissions on the whole host", () => {
-  const [admin, narrow] = [using("shop-admin", "shop.*:admin"), using("some", "shop.a*:admin topics/shop.*:admin")];
+  const [admin, narrow] = [using("shop-admin", "shop~*:admin"), using("some", "shop~a*:admin topics/shop~*:admin")];
   const set = (definition, ...more) => run("policy", "set", "p", "^a", JSON.stringify(definition), ...more);
   for (const [definition, pattern, ...more] of [
     [{ "federation-upstream": "u" }, /'federation-upstream' is not supported/],
@@ -428,9 +421,10 @@ test("policy set refuses what it cannot do, and needs permissions on the whole h
     [{}, /at least one key/],
     [{ "ha-params": Array(64).fill(0) }, /and 64 values/],
     [{ expires: 1 }, /integer of 32 bits/, "--priority=x"],
-    [{ expires: 1 }, /admin permission on '\*'/, ...admin],
-    [{ expires: 1 }, /admin permission on 'shop\.\*'/, "--vhost=shop", ...narrow],
-    [{ "dead-letter-exchange": "x" }, /consume permission on 'shop\.\*'/, "--vhost=shop", ...admin],
+    [{ expires: 1 }, /admin permission on '~\*'/, ...admin],
+    [{ expires: 1 }, /admin permission on '\*'/, "--vhost=shop", "--operator", ...admin],
+    [{ expires: 1 }, /admin permission on 'shop~\*'/, "--vhost=shop", ...narrow],
+    [{ "dead-letter-exchange": "x" }, /consume permission on 'shop~\*'/, "--vhost=shop", ...admin],
   ])
     assert.match(set(definition, ...more).stderr, pattern);
   assert.match(
@@ -458,12 +452,12 @@ test("the default exchange of a policy needs no permission, and leads only to de
   await ch.assertExchange("mine", "fanout");
   await ch.assertQueue("mine");
   await ch.bindQueue("mine", "mine", "");
-  for (const [name, options] of [["plain"], ["shop.orders"], ["work", { CC: ["plain", "shop.orders"] }]]) {
+  for (const [name, options] of [["plain"], ["shop~orders"], ["work", { CC: ["plain", "shop~orders"] }]]) {
     await publish(ch, "mine", name, "m", options);
     ch.reject(await get(ch, "mine", { noAck: false }), false);
   }
   await until(() => lengthOf("work") === 1);
-  assert.deepEqual(["plain", "shop.orders"].map(lengthOf), [0, 0]);
+  assert.deepEqual(["plain", "shop~orders"].map(lengthOf), [0, 0]);
   ok("key", "delete", "app", "--unbind", "--yes");
   assert.equal(ctl("queue", "show", "mine").user_policy, "back");
   assert.match(ok("policy", "delete", "back"), /is deleted\n$/);
@@ -474,18 +468,17 @@ test("the default exchange of a policy needs no permission, and leads only to de
 test("a key for one host creates nothing in another, whose policies would give it routes", async () => {
   const open = async (key, vhost) => openChannel(await connect(cluster.info.nodes[0].amqp_login, { key, vhost }));
   for (const host of ["/", "bank"]) ok("policy", "set", "all", ".*", '{"dead-letter-exchange":""}', `--vhost=${host}`);
-  ok("vhost", "set", "shop");
-  const tenant = ctl("key", "create", "tenant", "--allow", "shop.*:publish,consume *:monitor");
-  const both = ctl("key", "create", "both", "--allow", "shop.*:publish,consume bank.*:consume");
+  const tenant = ctl("key", "create", "tenant", "--allow", "shop~*:publish,consume *:monitor");
+  const both = ctl("key", "create", "both", "--allow", "shop~*:publish,consume bank~*:consume");
   const mixed = ctl("key", "create", "mixed", "--allow", "orders.*:publish,consume shop.b:consume");
   for (const [key, vhost, name] of [
     [tenant, "/", "shop.a"],
-    [both, "/", "shop.a"],
+    [both, "/", "shop~a"],
     [tenant, "/", ""],
     [tenant, "bank", ""],
   ])
     await assert.rejects(async () => (await open(key, vhost)).assertQueue(name, { exclusive: !name }), /403/);
-  await assert.rejects((await open(tenant, "/")).assertExchange("shop.x", "fanout"), { code: 403 });
+  await assert.rejects((await open(tenant, "/")).assertExchange("shop~x", "fanout"), { code: 403 });
   for (const name of ["a", ""]) await (await open(tenant, "shop")).assertQueue(name, { exclusive: !name });
   for (const name of ["orders.new", "shop.b"]) {
     await (await open(mixed, "/")).assertQueue(name);
@@ -534,7 +527,7 @@ for (const [what, stored, wanted, ...options] of [
 
 test("a host's default type applies to new durable queues without a type, and survives an export", async () => {
   const ch = await channel("shop");
-  const typeOf = (name) => (ctl("queue", "show", `shop.${name}`).settings["max-deliveries"] === 21 ? "q" : "c");
+  const typeOf = (name) => (ctl("queue", "show", `shop~${name}`).settings["max-deliveries"] === 21 ? "q" : "c");
   await ch.assertQueue("early");
   ok("vhost", "set", "shop", "--default-queue-type=quorum");
   ok("vhost", "set", "shop");
@@ -578,20 +571,20 @@ test("a declaration matches an operator's queue only if the queue has its values
 test("the node logs how a declaration differs from an operator's queue", async () => {
   const long = "n".repeat(115);
   const declare = async (name, args) => (await channel("shop")).assertQueue(name, { arguments: args });
-  ctl("queue", "create", "shop.limited", "max-deliveries=5");
-  for (const name of ["plain", "op", long]) ctl("queue", "create", `shop.${name}`);
+  ctl("queue", "create", "shop~limited", "max-deliveries=5");
+  for (const name of ["plain", "op", long]) ctl("queue", "create", `shop~${name}`);
   await declare("plain", {});
   for (const name of ["limited", "op", "op"]) await declare(name, { "x-queue-type": "quorum" });
   await assert.rejects(declare(long, { "x-max-length-bytes": 1e9 }), /needs max-length-bytes=1000000000"/);
   const lines = () =>
-    readLog(cluster.info.nodes[0]).filter((l) => l.event === "declaration.differs" && l.queue.startsWith("shop."));
+    readLog(cluster.info.nodes[0]).filter((l) => l.event === "declaration.differs" && l.queue.startsWith("shop~"));
   await until(() => lines().length >= 2);
   assert.deepEqual(
     lines().map(({ queue, reason }) => [queue, reason]),
     [
-      ["shop.op", "ignored x-queue-type=quorum: it has max-deliveries=auto, but needs max-deliveries=21"],
+      ["shop~op", "ignored x-queue-type=quorum: it has max-deliveries=auto, but needs max-deliveries=21"],
       [
-        `shop.${long}`,
+        `shop~${long}`,
         "rejected x-max-length-bytes: it has max-length-bytes=unlimited, but needs max-length-bytes=1000000000",
       ],
     ],
@@ -612,20 +605,20 @@ test("queue show lists the arguments without effect", async () => {
 
 test("an unknown argument is logged and listed when a declaration first brings it", async () => {
   const ch = await channel("odd");
-  ok("queue", "declare", "odd.operated");
+  ok("queue", "declare", "odd~operated");
   await ch.assertQueue("known", { maxLength: 1 });
   for (const name of ["x-a", "x-a", "x-b", "x-a", "x-b"]) await ch.assertQueue("q", { arguments: { [name]: 1 } });
   await ch.assertQueue("operated", { arguments: { "x-c": 1 } });
   await ch.assertExchange("x", "direct", { alternateExchange: "other", arguments: { "x-d": 1 } });
-  assert.deepEqual(ctl("queue", "show", "odd.q").ignored_arguments, ["x-a", "x-b"]);
-  assert.deepEqual(ctl("queue", "show", "odd.operated").ignored_arguments, ["x-c"]);
+  assert.deepEqual(ctl("queue", "show", "odd~q").ignored_arguments, ["x-a", "x-b"]);
+  assert.deepEqual(ctl("queue", "show", "odd~operated").ignored_arguments, ["x-c"]);
   assert.match(ok("exchange", "show", "x", "--vhost", "odd"), /^ignored arguments of declarations: x-d$/m);
   const logged = () =>
     readLog(cluster.info.nodes[0])
-      .filter((line) => line.event === "declaration.ignored" && line.queue.includes("odd."))
+      .filter((line) => line.event === "declaration.ignored" && line.queue.includes("odd~"))
       .map((line) => `${line.queue} ${line.reason.split(": ")[1]}`);
   await until(() => logged().length >= 4);
-  assert.deepEqual(logged(), ["odd.q x-a", "odd.q x-b", "odd.operated x-c", "topics/odd.x x-d"]);
+  assert.deepEqual(logged(), ["odd~q x-a", "odd~q x-b", "odd~operated x-c", "topics/odd~x x-d"]);
   apply(exported());
 });
 
@@ -648,7 +641,7 @@ test("the export of a single host is imported into that host", () => {
   const bindings = [{ source: "x", destination: "q" }];
   const exchanges = [{ name: "x", type: "direct" }];
   const out = apply({ original_vhost_name: "shop", metadata: { tags: [] }, queues, exchanges, bindings });
-  assert.match(out, /create binding shop.x -> shop.q ""\n3 changes applied/);
+  assert.match(out, /create binding shop~x -> shop~q ""\n3 changes applied/);
 });
 
 test("the commands show and accept original names, which cannot control the terminal", async () => {
@@ -664,12 +657,12 @@ test("the commands show and accept original names, which cannot control the term
     const text = ok(...args).replace(/ +/g, " ");
     for (const part of parts) assert.ok(text.includes(part), `${part} is not in ${text}`);
   }
-  const [name, keys] = [`shop.${queue}`, `'red\\u000a' {"n":1}`];
+  const [name, keys] = [`shop~${queue}`, `'red\\u000a' {"n":1}`];
   prints(["queue", "list"], shown);
   prints(["queue", "show", name], `'${shown}' in vhost 'shop', durable`, '"x-dead-letter-exchange":"A:B"', keys);
   prints(["topic", "list"], "A:B", "direct 1");
-  prints(["topic", "show", "shop.A:B"], "type 'direct'", "unroutable 1", `('${shown}'), routing keys ${keys}`);
-  prints(["subscription", "list", "--topic=shop.A:B"], "A:B", shown, keys);
+  prints(["topic", "show", "shop~A:B"], "type 'direct'", "unroutable 1", `('${shown}'), routing keys ${keys}`);
+  prints(["subscription", "list", "--topic=shop~A:B"], "A:B", shown, keys);
   prints(["consumer", "list", name], "amqp091", "1 worker exclusive");
   await until(() => / shop +1 /.test(ok("client", "list")));
   ok("msg", "list", "--queue", name);
@@ -679,7 +672,7 @@ test("the commands show and accept original names, which cannot control the term
   assert.equal(sessions[0].capacity, 5);
   assert.equal((await api.ok("queue/show", { name: stored })).original_name, queue);
   for (const verb of ["show", "inspect"])
-    assert.equal((await api.ok(`topic/${verb}`, { name: "shop.A:B" })).unroutable, 1);
+    assert.equal((await api.ok(`topic/${verb}`, { name: "shop~A:B" })).unroutable, 1);
   for (const noun of ["topic", "subscription"]) await api.ok(`${noun}/list`);
   assert.ok(!run("queue", "show", name, ...using("other", "other:admin")).stderr.includes(stored));
   ok("queue", "delete", name, "--yes", ...using("owner", `${stored}:admin`));
@@ -717,18 +710,18 @@ test("exchange create and binding create make what a client's declarations make"
   inShop("binding", "delete", "A:B", "a@b", "--routing-key=eu.#", "--yes");
   inShop("binding", "delete", "rest", "a@b", "--arguments", JSON.stringify(match), "--yes");
   assert.match(inShop("exchange", "delete", "A:B", "--yes"), /^exchange .* is deleted/);
-  assert.deepEqual(ctl("binding", "list", "--prefix=shop.").bindings, []);
+  assert.deepEqual(ctl("binding", "list", "--prefix=shop~").bindings, []);
 });
 
 test("a binding is listed in its virtual host, also if an operator has created one of its ends", async () => {
   const shop = await channel("shop");
   await shop.assertExchange("events", "topic");
   await shop.assertQueue("a@b");
-  ok("queue", "declare", "shop.orders");
-  ok("topic", "declare", "shop.news");
+  ok("queue", "declare", "shop~orders");
+  ok("topic", "declare", "shop~news");
   ok("binding", "create", "events", "orders", "--vhost=shop");
   ok("binding", "create", "news", "a@b", "--vhost=shop");
-  assert.match(ok("binding", "list", "--prefix=shop."), /^shop +events +orders .*\nshop +news +a@b /m);
+  assert.match(ok("binding", "list", "--prefix=shop~"), /^shop +events +orders .*\nshop +news +a@b /m);
   assert.equal(apply(exported(), "--prune"), "no changes\n");
 });
 
@@ -737,7 +730,7 @@ test("exchange create and binding create reject what AMQP rejects", async () => 
   await shop.assertExchange("x", "headers");
   await shop.assertQueue("q");
   await shop.assertQueue("private", { exclusive: true });
-  const [writer, monitor] = [using("writer", "shop.*:publish"), using("monitor", "shop.*:monitor,manage")];
+  const [writer, monitor] = [using("writer", "shop~*:publish"), using("monitor", "shop~*:monitor,manage")];
   for (const [line, pattern, key = []] of [
     ["exchange create y --type=random", /type must be direct/],
     ["exchange create y --type=x-delayed-message", /x-delayed-type must be/],
@@ -759,13 +752,13 @@ test("exchange create and binding create reject what AMQP rejects", async () => 
     ["binding delete x q --yes", /there is no binding/],
   ])
     assert.match(run(...line.split(" "), "--vhost=shop", ...key).stderr, pattern, line);
-  assert.match(run("exchange", "create", "y", "--vhost=a.b").stderr, /invalid --vhost/);
+  assert.match(run("exchange", "create", "y", "--vhost=a~b").stderr, /invalid --vhost/);
 
-  const app = using("app", "shop.*:publish,consume");
+  const app = using("app", "shop~*:publish,consume");
   ok("exchange", "create", "y", "--vhost=shop", ...app);
   ok("binding", "create", "y", "q", "--vhost=shop", ...app);
   assert.match(run("exchange", "create", "y", "--vhost=zoo", ...app).stderr, /permission/);
-  assert.equal(ctl("subscription", "show", "shop.q").creator, "app");
+  assert.equal(ctl("subscription", "show", "shop~q").creator, "app");
   assert.deepEqual(JSON.parse(ok("binding", "list", "--json", ...using("zoo", "zoo.*:admin"))).bindings, []);
 });
 
@@ -814,13 +807,13 @@ test("topic list shows the unroutable messages of built-in exchanges to those wh
   const [fresh, other] = [await channel("fresh"), await channel("zoo")];
   for (const exchange of ["", "", "amq.topic"]) await publish(other, exchange, "none", "m");
   await publish(fresh, "amq.direct", "none", "m");
-  const own = "fresh.amq.direct: unroutable 1 before any binding\n";
-  assert.equal(ok("topic", "list", ...using("fresh", "fresh.*:monitor")), `there are no topics\n${own}`);
-  assert.equal(ok("topic", "list", "--prefix=fresh."), own);
+  const own = "fresh~amq.direct: unroutable 1 before any binding\n";
+  assert.equal(ok("topic", "list", ...using("fresh", "fresh~*:monitor")), `there are no topics\n${own}`);
+  assert.equal(ok("topic", "list", "--prefix=fresh~"), own);
   await other.assertExchange("x", "direct");
   assert.match(
     ok("topic", "list"),
-    /^zoo.x .*\namq.default: unroutable 2 in all vhosts\nzoo.amq.topic: unroutable 1 /m,
+    /^zoo~x .*\namq.default: unroutable 2 in all vhosts\nzoo~amq.topic: unroutable 1 /m,
   );
 });
 
@@ -921,12 +914,12 @@ test("queue show explains only AMQP 0-9-1 for an undeclared queue with forwarded
 
 test("queue show gives the stored name of a dead-letter destination, and says if it is missing", async () => {
   const shop = await channel("shop");
-  const onFailure = (name) => ctl("queue", "show", `shop.${name}`).on_failure;
+  const onFailure = (name) => ctl("queue", "show", `shop~${name}`).on_failure;
   await shop.assertQueue("a", { deadLetterExchange: "", deadLetterRoutingKey: "failed" });
   await shop.assertQueue("b", { deadLetterExchange: "dlx" });
   await shop.assertQueue("c", { deadLetterExchange: "amq.direct" });
-  assert.match(onFailure("a"), /goes to the queue shop\.failed\. The queue shop\.failed does not exist\.$/);
-  assert.match(onFailure("b"), /goes to the exchange shop\.dlx\. The exchange shop\.dlx does not exist\.$/);
+  assert.match(onFailure("a"), /goes to the queue shop~failed\. The queue shop~failed does not exist\.$/);
+  assert.match(onFailure("b"), /goes to the exchange shop~dlx\. The exchange shop~dlx does not exist\.$/);
   await shop.assertQueue("failed");
   await shop.assertExchange("dlx", "direct");
   for (const name of "abc") assert.doesNotMatch(onFailure(name), /does not exist/);
@@ -1022,20 +1015,20 @@ test("a forged x-death, another virtual host or a narrow key returns no message 
     },
   };
   await publish(home, "dlx", "failed", "direct", forged);
-  assert.match(ok("dlq", "redrive", "home.dead", "--all"), /0 of 0 .*x-death that a publisher wrote is ignored/);
+  assert.match(ok("dlq", "redrive", "home~dead", "--all"), /0 of 0 .*x-death that a publisher wrote is ignored/);
   await fail(home, "w", "rejected", forged);
   await fail(other, "w", "foreign");
-  ok("msg", "move", "other.dead", "--to", "home.dead");
+  ok("msg", "move", "other~dead", "--to", "home~dead");
 
   const redriveWith = (name, allow, ...words) => run("dlq", "redrive", ...words, ...using(name, allow));
-  assert.match(redriveWith("reader", "home.dead:manage", "home.dead", "--all").stderr, /0 of 0 .*remaining: 2 dead/);
-  assert.match(redriveWith("owner", "home.w:manage", "home.w", "--all").stderr, /needs the same permission/);
-  assert.match(redriveWith("host", "home.*:manage", "home.dead", "--all").stdout, /1 of 1 .*remaining: 1 dead/);
+  assert.match(redriveWith("reader", "home~dead:manage", "home~dead", "--all").stderr, /0 of 0 .*remaining: 2 dead/);
+  assert.match(redriveWith("owner", "home~w:manage", "home~w", "--all").stderr, /needs the same permission/);
+  assert.match(redriveWith("host", "home~*:manage", "home~dead", "--all").stdout, /1 of 1 .*remaining: 1 dead/);
   assert.equal(addressOf(await get(home, "w")), "rejected jobs w.run");
-  const named = ["home.dead", "--all", "--filter", "origin=other.w"];
-  assert.notEqual(redriveWith("guest", "home.*:manage", ...named).status, 0);
-  ok("dlq", "redrive", "home.dead", "--all", "--filter", "origin=other.w");
-  assert.deepEqual(["home.w", "home.victim", "other.w", "home.dead"].map(lengthOf), [0, 0, 1, 1]);
+  const named = ["home~dead", "--all", "--filter", "origin=other~w"];
+  assert.notEqual(redriveWith("guest", "home~*:manage", ...named).status, 0);
+  ok("dlq", "redrive", "home~dead", "--all", "--filter", "origin=other~w");
+  assert.deepEqual(["home~w", "home~victim", "other~w", "home~dead"].map(lengthOf), [0, 0, 1, 1]);
   await Promise.all([home.purgeQueue("dead"), other.purgeQueue("w")]);
 });
 

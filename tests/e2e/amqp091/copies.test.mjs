@@ -110,7 +110,7 @@ test("a header that is not an array closes the channel", async () => {
 });
 
 test("the default exchange needs a permission for each key", async () => {
-  const allowed = ["--allow", "shop.a:publish", "--allow", "shop.b:publish"];
+  const allowed = ["--allow", "shop~a:publish", "--allow", "shop~b:publish"];
   const { secret } = cluster.ctl(cluster.leader(), "key", "create", "narrow", ...allowed);
   const leader = cluster.info.nodes.find(({ id }) => id === cluster.leader());
   const narrow = await connect(leader.amqp_login, { vhost: "shop", key: { id: "narrow", secret } });

@@ -137,7 +137,7 @@ test("a policy applies to existing and later queues until it is deleted", async 
       [queue.policy, queue.operator_policy, queue.effective_policy_definition, queue.arguments],
       ["--short", "cap", { "max-length": 2, "message-ttl": 600000 }, { "x-queue-type": "classic" }],
     );
-  const outsider = await admin.withKey("outsider", "other.*:admin rules.jobs*:admin");
+  const outsider = await admin.withKey("outsider", "other~*:admin rules~jobs*:admin");
   assert.deepEqual((await ask("GET policies", undefined, outsider)).json, []);
   await expect(
     ["GET policies/rules", "GET policies/rules/--short", "DELETE policies/rules/--short"].map((r) => [
@@ -179,7 +179,7 @@ test("invalid requests get a reason, and the parts that are left out name Holdfa
     ["PUT queues/shop/new", { arguments: { "x-queue-type": "stream" } }, 400, /invalid arg 'x-queue-type'/],
     ["PUT queues/shop/new", { padding: "x".repeat(70000) }, 400, /65536/],
     ["PUT queues/shop/%FF", {}, 400, /UTF-8/],
-    ["PUT queues/a.b/new", {}, 400, /a vhost must/],
+    ["PUT queues/a~b/new", {}, 400, /a vhost must/],
     ["PUT queues/shop/amq.new", {}, 403, /amq\./],
     ["GET queues/shop/new", undefined, 404],
     ["PUT exchanges/shop/new", { type: "ring" }, 400, /invalid arg 'type'/],
@@ -243,7 +243,7 @@ for (const permissions of ["monitor", "publish", "consume", "publish,consume"])
   test(`a key with ${permissions} changes exactly what it can change over AMQP`, async () => {
     const name = permissions.replace(",", "-");
     const [http, amqp] = [`${name}-http`, `${name}-amqp`];
-    const api = await admin.withKey(name, `${http}.*:${permissions} ${amqp}.*:${permissions}`);
+    const api = await admin.withKey(name, `${http}~*:${permissions} ${amqp}~*:${permissions}`);
     for (const ch of [await channel(http), await channel(amqp)]) {
       await ch.assertExchange("theirs", "direct");
       await ch.assertQueue("theirs");
@@ -272,7 +272,7 @@ for (const permissions of ["monitor", "publish", "consume", "publish,consume"])
   });
 
 test("a change counts against the key's quotas, and has its name in the audit log", async () => {
-  const api = await admin.withKey("small", "small.*:consume");
+  const api = await admin.withKey("small", "small~*:consume");
   cluster.ctl(leader, "key", "set", "small", "max-queues=1");
   await expect(
     [
@@ -282,10 +282,10 @@ test("a change counts against the key's quotas, and has its name in the audit lo
     ],
     api,
   );
-  const watcher = await admin.withKey("auditor", "small.*:monitor");
+  const watcher = await admin.withKey("auditor", "small~*:monitor");
   const { events } = await watcher.ok("admin/events", { request: { cmd: "audit" } });
   assert.deepEqual(
-    events.filter(({ name }) => name === "small.a").map(({ action, who }) => [action, who]),
+    events.filter(({ name }) => name === "small~a").map(({ action, who }) => [action, who]),
     ["queue.create", "queue.delete"].map((action) => [action, "small"]),
   );
 });

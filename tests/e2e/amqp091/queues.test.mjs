@@ -53,9 +53,3 @@ test("an exclusive queue is gone when its connection has closed", async () => {
   await owner.close();
   await assert.rejects((await channel("shop")).checkQueue(queue), { code: 404 });
 });
-
-test("a virtual host is not confused with a prefix in the default host", async () => {
-  await assert.rejects(open("amq"));
-  await (await channel("/")).assertQueue("shop.orders", { deadLetterExchange: "x" });
-  await assert.rejects((await channel("shop")).assertQueue("orders", { deadLetterExchange: "x" }), { code: 406 });
-});

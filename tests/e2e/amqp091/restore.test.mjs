@@ -23,7 +23,7 @@ async function declare() {
 
 before(async () => {
   cluster = await Cluster.up({ nodes: 1, set: { "resident-bytes": 2048 } });
-  key = { id: "shop", secret: ctl("key create shop --allow shop.*:publish,consume").secret };
+  key = { id: "shop", secret: ctl("key create shop --allow shop~*:publish,consume").secret };
   ch = await open();
   await declare();
   await ch.assertQueue("private", { exclusive: true });
@@ -66,7 +66,7 @@ test("a restored cluster forwards the pending dead letters, and routes and expir
 });
 
 test("a copy of a delay queue neither receives, forwards nor deletes anything", async () => {
-  const show = (name) => ctl(`queue show shop.${name}`);
+  const show = (name) => ctl(`queue show shop~${name}`);
   await ch.assertExchange("later", "fanout");
   await ch.assertQueue("work");
   const target = { deadLetterExchange: "", deadLetterRoutingKey: "work" };
@@ -74,13 +74,13 @@ test("a copy of a delay queue neither receives, forwards nor deletes anything", 
   await ch.bindQueue("wait", "later", "");
   for (const [i, body] of BODIES.entries()) await publish(ch, "later", "", body, i % 2 ? { expiration: 3500 } : {});
   ctl("backup --yes", path("waiting"));
-  ctl("queue restore shop.wait --as shop.copy", path("waiting"));
+  ctl("queue restore shop~wait --as shop~copy", path("waiting"));
   await publish(ch, "later", "", "new");
   await until(() => show("wait").messages === 0);
   assert.deepEqual([show("work").messages, show("copy").messages], [BODIES.length + 1, BODIES.length]);
   await ch.assertQueue("copy");
   assert.equal(show("copy").settings["on-reject"], "dead");
-  assert.equal(ctl("msg move --queue shop.copy --to shop.wait").moved, BODIES.length);
+  assert.equal(ctl("msg move --queue shop~copy --to shop~wait").moved, BODIES.length);
   await until(() => show("work").messages === 2 * BODIES.length + 1);
 });
 
@@ -92,19 +92,19 @@ test("a message that a copy has held keeps its delay when it is moved back", asy
   ctl("backup --yes", path("delayed"));
   await ch.deleteQueue("due");
   await ch.assertQueue("due", { deadLetterExchange: "Shop:Dead" });
-  ctl("queue restore shop.due --as shop.due-old", path("delayed"));
-  assert.equal(ctl("msg move --queue shop.due-old --to shop.due").moved, 1);
-  assert.equal(ctl("queue show shop.due").delayed, 1);
+  ctl("queue restore shop~due --as shop~due-old", path("delayed"));
+  assert.equal(ctl("msg move --queue shop~due-old --to shop~due").moved, 1);
+  assert.equal(ctl("queue show shop~due").delayed, 1);
 });
 
 test("a schedule that ends with its queue leaves an audit event", async () => {
   await ch.assertQueue("brief", { expires: 3000 });
-  ctl("schedule create hourly --queue shop.brief --every 1h --body x");
+  ctl("schedule create hourly --queue shop~brief --every 1h --body x");
   await until(() => /schedule\.delete.*hourly/.test(printed("--socket", cluster.info.nodes[0].socket, "audit")));
 });
 
 test("an exclusive queue returns only if it is restored by name", async () => {
   await assert.rejects((await open()).checkQueue("private"), { code: 404 });
-  ctl("queue restore shop.private", path("backup"));
+  ctl("queue restore shop~private", path("backup"));
   assert.equal(String((await get(ch, "private")).content), "mine");
 });

@@ -34,5 +34,5 @@ test("the Celery executor runs a DAG while the first host is down", async (t) =>
     assert.equal(invoice, "invoice for tea");
     for (const program of [scheduler, worker, api]) await program.stop();
   });
-  await fixture.waitUntilEmpty("shop.default");
+  await fixture.waitUntilEmpty("shop~default");
 });

@@ -16,11 +16,11 @@ function login(address, path, name, allow) {
 test("Flower shows the lengths of the queues", async (t) => {
   const socketPath = `${fixture.cluster.dir}/flower.sock`;
   const env = {
-    BROKER: login(fixture.node.amqp_login, "/shop", "shop", "shop.*:publish,consume"),
+    BROKER: login(fixture.node.amqp_login, "/shop", "shop", "shop~*:publish,consume"),
     SSL_CERT_FILE: fixture.cluster.info.ca,
     FLOWER_UNAUTHENTICATED_API: "true",
   };
-  const api = login(fixture.node.admin, "/api/", "watcher", "shop.*:monitor");
+  const api = login(fixture.node.admin, "/api/", "watcher", "shop~*:monitor");
   fixture.run(["venv/bin/python", "tasks.py"], env);
   const options = [`--broker-api=${api}`, `--unix-socket=${socketPath}`];
   fixture.start(t, ["venv/bin/celery", "--app", "tasks", "flower", ...options], env);

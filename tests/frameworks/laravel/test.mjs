@@ -13,5 +13,5 @@ test("a queue worker retries a job after its back-off, and works while each node
   await send("flaky");
   const worker = fixture.start(t, supervised("php artisan.php queue:work"), {}, "SIGTERM");
   await worker.waitFor("handled flaky in attempt 2");
-  await fixture.checkFailover(worker, "shop.default", send);
+  await fixture.checkFailover(worker, "shop~default", send);
 });

@@ -9,13 +9,13 @@ const skip = parseInt(process.versions.node) < 20 && "NestJS and the AWS SDK nee
 test("amqplib works while each node is down", async (t) => {
   fixture.paste("amqplib", "js", "amqplib_config.mjs");
   const worker = fixture.start(t, ["node", "with_amqplib.mjs"]);
-  await fixture.checkFailover(worker, "shop.orders", sender("with_amqplib.mjs"));
+  await fixture.checkFailover(worker, "shop~orders", sender("with_amqplib.mjs"));
 });
 
 test("NestJS handles events and requests while each node is down", { skip }, async (t) => {
   fixture.paste("NestJS", "js", "nestjs_config.mjs");
   const worker = fixture.start(t, ["node", "with_nestjs.mjs"]);
-  await fixture.checkFailover(worker, "shop.events", async (job) =>
+  await fixture.checkFailover(worker, "shop~events", async (job) =>
     assert.deepEqual(await sender("with_nestjs.mjs")(job), [job.toUpperCase()]),
   );
 });

@@ -10,7 +10,7 @@ test("Celery retries a task, and returns results while each node is down", async
   const worker = fixture.start(t, ["venv/bin/celery", "-A", "with_celery", "worker", "-c", "1", "-l", "info"]);
   const send = async (job) => assert.deepEqual(await sender("with_celery.py")(job), [job.toUpperCase()]);
   await send("flaky");
-  await fixture.checkFailover(worker, "shop.celery", send);
+  await fixture.checkFailover(worker, "shop~celery", send);
   await worker.stop();
 });
 
@@ -19,14 +19,14 @@ test("Dramatiq retries a job, and works while each node is down", async (t) => {
   const worker = fixture.start(t, ["venv/bin/dramatiq", "with_dramatiq", "--processes", "1"]);
   await sender("with_dramatiq.py")("flaky");
   await worker.waitFor("handled flaky");
-  await fixture.checkFailover(worker, "shop.default", sender("with_dramatiq.py"));
+  await fixture.checkFailover(worker, "shop~default", sender("with_dramatiq.py"));
   await worker.stop();
 });
 
 test("pika works while each node is down", async (t) => {
   fixture.paste("pika", "python", "pika_config.py");
   const worker = fixture.start(t, ["venv/bin/python", "with_pika.py"]);
-  await fixture.checkFailover(worker, "shop.orders", sender("with_pika.py"));
+  await fixture.checkFailover(worker, "shop~orders", sender("with_pika.py"));
 });
 
 test("boto3 works while each node is down", async (t) => {

@@ -60,13 +60,13 @@ test("the guide moves the definitions, and each message once and in order, throu
       .replace("node1.example.net:5671", `localhost:${new URL(node.amqps).port}`)
       .replace("/etc/rabbitmq/holdfast-ca.pem", cluster.info.ca),
   );
-  await until(() => fixture.ctl("queue", "show", "shop.orders").messages >= BACKLOG, WAIT_MS, 500);
+  await until(() => fixture.ctl("queue", "show", "shop~orders").messages >= BACKLOG, WAIT_MS, 500);
 
   // The shovel may repeat messages if it loses its own node, which can have become the leader by now.
   const leader = await cluster.waitLeader();
   source = await open(RABBITMQ_URL);
   const bodies = [...range(0, BACKLOG), ...SIZED, ...range(BACKLOG, BACKLOG), ...SIZED].map((b) => Buffer.from(b));
-  const moved = () => fixture.ctl("queue", "show", "shop.orders").messages;
+  const moved = () => fixture.ctl("queue", "show", "shop~orders").messages;
   await Promise.all([
     send(source, bodies.slice(BACKLOG)),
     // The shovel is about to reach the large messages when it has moved the first small one.
@@ -96,6 +96,6 @@ test("the guide moves the definitions, and each message once and in order, throu
     ["", "orders", 2, PROPERTIES.contentType, PROPERTIES.headers.order],
   );
   target.reject(messages[0], false);
-  await until(() => fixture.ctl("dlq", "list", "shop.orders").messages.length === 1);
+  await until(() => fixture.ctl("dlq", "list", "shop~orders").messages.length === 1);
   assert.equal(await sizeError(target), await sizeError(await open(RABBITMQ_URL)));
 });

@@ -14,5 +14,5 @@ test("RabbitListener methods pass a job on while each node is down", async (t) =
   fixture.paste("Spring Boot with RabbitMQ", "properties", "application.properties");
   const application = fixture.start(t, fixture.java("example.Application"));
   await application.waitFor("Started Application");
-  await fixture.checkFailover(application, "shop.invoices", send);
+  await fixture.checkFailover(application, "shop~invoices", send);
 });

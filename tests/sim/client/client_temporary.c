@@ -104,9 +104,9 @@ declare(struct sim *s, struct sim_client *c)
         return;
     c->link.declarations++;
     (void)snprintf(name, sizeof name, "exclusive@%llu", (unsigned long long)c->conn->number);
-    struct queue_declaration d = {.host = slice_from_text(""), .is_exclusive = true};
-    struct api_request *r =
-        declaration_new(API_DECLARE, c->conn->number, d.host, slice_from_text(name), false);
+    struct queue_declaration d = {.is_exclusive = true};
+    struct api_request *r = declaration_new(API_DECLARE, c->conn->number, slice_from_text(""),
+                                            slice_from_text(name), false);
     struct argument_error error = declaration_put_queue(r, &d);
     assert(error.name == NULL);
     r->flags |= API_MAY_CREATE;

@@ -22,6 +22,7 @@ main(void)
     srunner_add_suite(runner, suite_crc32c());
     srunner_add_suite(runner, suite_cron());
     srunner_add_suite(runner, suite_uuid());
+    srunner_add_suite(runner, suite_virtual_host());
     srunner_add_suite(runner, suite_mailbox());
     srunner_add_suite(runner, suite_log());
     srunner_add_suite(runner, suite_log_fields());

@@ -33,6 +33,7 @@ Suite *suite_text(void);
 Suite *suite_text_json(void);
 Suite *suite_tree(void);
 Suite *suite_uuid(void);
+Suite *suite_virtual_host(void);
 
 /* Returns a pseudo-random number from 0 to bound - 1. */
 static inline size_t

@@ -519,7 +519,7 @@ static void
 declare_delay_queue(const char *exchange, const char *key)
 {
     struct api_request *r = declaration_new(API_DECLARE, 1, TEXT(""), TEXT("delay"), false);
-    struct queue_declaration d = {.host = TEXT(""), .is_durable = true};
+    struct queue_declaration d = {.is_durable = true};
     r->flags |= API_MAY_CREATE;
     ck_assert(declaration_add_argument(&d, TEXT("x-dead-letter-exchange"),
                                        (struct argument){ARGUMENT_TEXT, .text = TEXT(exchange)}));

@@ -7,7 +7,6 @@
 #include "broker/manage/declare.h"
 #include "broker/manage/grants.h"
 #include "diagnostics/declared.h"
-#include "queue/forward_fields.h"
 #include "queue/policy.h"
 #include "rpc/exchange.h"
 
@@ -112,7 +111,7 @@ static bool
 read_queue(struct item *item, const struct reading *in)
 {
     /* An export does not show whether the clients state the type or rely on a default. */
-    struct queue_declaration d = {.host = in->host, .has_any_type = item->is_foreign};
+    struct queue_declaration d = {.has_any_type = item->is_foreign};
     uint8_t buffers[QUEUE_ARGUMENTS + 2][ORIGINAL_NAME_BYTES];
     size_t used = 0;
     const struct json_node *type = item_at(item, "declaration", "type");
@@ -196,14 +195,8 @@ compare_declared(struct item *item, const struct queue *old, const struct readin
         return (item->is_foreign && old->topic == NULL) ||
                item_fail(item, EXIT_REFUSED, "'%s' exists without a declaration: delete it first",
                          item->name);
-    if (!broker_metadata_differs(old, changes_of(in->request), &entry))
-        return true;
-    /* An object that was restored into another host keeps its target. These entries come last. */
-    if (slice_equal(in->host, metadata_host(metadata_slice(old->metadata))) &&
-        (slice_equal_text(entry.name, METADATA_FORWARD_PREFIX) ||
-         slice_equal_text(entry.name, METADATA_ALTERNATE_TOPIC)))
-        return true;
-    return fail_change(item, entry.name);
+    return !broker_metadata_differs(old, changes_of(in->request), &entry) ||
+           fail_change(item, entry.name);
 }
 
 /* Checks that an existing object has the values that must take effect. A foreign item never changes

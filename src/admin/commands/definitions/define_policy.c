@@ -20,9 +20,9 @@ put_row_cb(struct command *command, struct json_writer *w, const struct record_p
 {
     bool is_host = f->kind == POLICY_OF_HOST;
     json_object_begin(w, NULL);
-    json_put_text(w, "parent", is_host ? f->name : policy_host_name(f->host));
-    json_put_text(w, "name", is_host ? policy_host_name(f->host) : f->name);
-    json_put_bool(w, "removable", caller_has_host(command, ACCESS_ADMIN, f->host));
+    json_put_text(w, "parent", is_host ? f->name : virtual_host_text(f->host));
+    json_put_text(w, "name", is_host ? virtual_host_text(f->host) : f->name);
+    json_put_bool(w, "removable", caller_may_change_policy(command, f));
     json_object_begin(w, "definition");
     policy_put_definition(w, f);
     json_object_end(w);
@@ -55,7 +55,7 @@ read_identity(struct item *item, struct record_policy *f)
     f->name = slice_from_text(f->kind == POLICY_OF_HOST ? "" : item->name);
     if (!command_read_host(item->command, host, &f->host))
         return false;
-    return item->is_foreign || slice_equal_text(policy_host_name(f->host), host) ||
+    return item->is_foreign || slice_equal_text(virtual_host_text(f->host), host) ||
            item_fail(item, EXIT_USAGE, "write a vhost as \"/\", or without a slash");
 }
 
@@ -83,19 +83,18 @@ get_fields(const struct record_policy *f, char priority[PRIORITY_BYTES], struct 
 static void
 warn_of_combination(struct item *item, const struct record_policy *f)
 {
-    char prefix[VIRTUAL_HOST_BYTES + 2] = "";
+    char prefix[STORED_NAME_BYTES + 1];
     const struct stored_policy *old = policy_find(item->state, f->kind, f->host, f->name);
     struct stored_policy *now = f->definition.size > 0 ? policy_new(f) : NULL;
-    if (f->host.size > 0)
-        (void)snprintf(prefix, sizeof prefix, "%.*s.", (int)f->host.size,
-                       (const char *)f->host.data);
+    (void)virtual_host_join(f->host, slice_from_text(""), false, prefix);
     for (const struct queue *q = state_queue_from(item->state, slice_from_text(prefix), false);
          q != NULL && slice_begins_with(slice_from_text(q->name), prefix);
          q = state_queue_next(q)) {
         const struct slice map = metadata_slice(q->metadata);
         work_charge(item->broker, WORK_VISIT_STEPS);
         if (q->topic != NULL || q->counts.messages + queue_lag(item->state, q) == 0 ||
-            !metadata_has(map, METADATA_HOST) || !slice_equal(metadata_host(map), f->host) ||
+            !metadata_has(map, METADATA_IS_DECLARED) ||
+            !slice_equal(virtual_host_of(q->name), f->host) ||
             !(policy_may_match(now, q) || policy_may_match(old, q)))
             continue;
         bytes_printf(&item->policy_warning,

@@ -66,7 +66,7 @@ use_declared_defaults(const struct command *command,
                       enum queue_tier tier,
                       uint64_t *values)
 {
-    if (!metadata_has(map, METADATA_HOST))
+    if (!metadata_has(map, METADATA_IS_DECLARED))
         return;
     node_queue_settings(command->node, tier, values);
     name_defaults_apply(slice_from_text(name), values);
@@ -360,8 +360,9 @@ plan_settings(struct item *item, struct queue_plan *plan)
     if (!read_settings(item, plan))
         return false;
     if (wanted[SETTING_DEAD_LETTER_QUEUE] != 0 &&
-        (q != NULL ? queue_forwards(q)
-                   : forward_target_get(plan->spec.metadata, &(struct forward_target){0}))) {
+        (q != NULL
+             ? queue_forwards(q)
+             : forward_target_get(item->name, plan->spec.metadata, &(struct forward_target){0}))) {
         (void)item_at(item, "settings", setting_info(SETTING_DEAD_LETTER_QUEUE)->name);
         return item_fail(item, EXIT_REFUSED,
                          "a queue with a dead-letter exchange cannot have a dead-letter-queue");

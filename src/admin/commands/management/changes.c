@@ -176,8 +176,7 @@ reject_default(struct view *v, struct slice name)
 void
 view_declare_queue(struct view *v)
 {
-    struct queue_declaration d = {.host = v->host,
-                                  .is_durable = read_flag(v, "durable"),
+    struct queue_declaration d = {.is_durable = read_flag(v, "durable"),
                                   .is_auto_delete = read_flag(v, "auto_delete")};
     const struct json_node *arguments = read_arguments(v);
     for (uint32_t i = 0; i < arguments->count; i++)

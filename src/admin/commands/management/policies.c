@@ -158,8 +158,8 @@ view_set_host(struct view *v)
     change(v, (const char *[]){"vhost", "set", "--default-queue-type", type, names.host, NULL});
 }
 
-/* RabbitMQ would delete everything in the host. A host is only a prefix here, which other protocols
- * and the default host can use too, so the script must delete the objects itself. */
+/* RabbitMQ would delete everything in the host. The clients of other protocols can use its queues
+ * too, so the script must delete the objects itself. */
 void
 view_delete_host(struct view *v)
 {

@@ -143,7 +143,7 @@ view_overview(struct view *v)
 
 /* --- Virtual hosts --- */
 
-/* The hosts of one part of the list. The objects of different hosts are interleaved, so each part
+/* The hosts of one part of the list. The default host has names among all others, so each part
  * walks over all objects, and keeps the first hosts after the one in its position. This is the
  * command's context while the walk takes several turns. */
 struct hosts {

@@ -346,22 +346,18 @@ read_path(struct view *v, const struct route *route, const char *method, struct 
     return route;
 }
 
-/* Returns true if the caller may see any name that can belong to the host of the path. An empty
- * list would hide a missing permission from an autoscaler. */
+/* Returns true if the caller may see any name in the host of the path. An empty list would hide a
+ * missing permission from an autoscaler. */
 static bool
 may_see_host(const struct view *v)
 {
     const struct access_key *key = v->command->caller;
-    char prefix[VIRTUAL_HOST_BYTES + 2];
-    size_t size = (size_t)snprintf(prefix, sizeof prefix, "%.*s%s", (int)v->host.size,
-                                   (const char *)v->host.data, v->host.size > 0 ? "." : "");
-    for (size_t i = 0; key != NULL && i < key->rule_count; i++) {
-        const struct access_rule *r = &key->rules[i];
-        if ((r->permissions & ACCESS_ANY) != 0 && (r->is_prefix || r->pattern_size >= size) &&
-            memcmp(key->patterns + r->pattern_offset, prefix, min_u64(size, r->pattern_size)) == 0)
+    if (key == NULL || v->has_host)
+        return key == NULL || access_has_rule_in_host(key, v->host, ACCESS_ANY);
+    for (size_t i = 0; i < key->rule_count; i++)
+        if ((key->rules[i].permissions & ACCESS_ANY) != 0)
             return true;
-    }
-    return key == NULL;
+    return false;
 }
 
 /* --- Query parameters and positions --- */

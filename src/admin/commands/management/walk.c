@@ -17,19 +17,14 @@ static const char *const STANDARD_EXCHANGES[] = {
 bool
 view_shows(const struct view *v, const struct queue *q)
 {
-    return q != NULL && !name_is_reserved(name_plain(slice_from_text(q->name))) &&
-           view_may_see(v, q->name);
+    return q != NULL && !name_is_reserved(slice_from_text(q->name)) && view_may_see(v, q->name);
 }
 
 struct object
 view_object_of(const struct view *v, const struct queue *q)
 {
-    struct slice stored = slice_from_text(q->name), name = name_without_host(stored, v->host);
     work_charge(v->broker, WORK_DECISION_STEPS + metadata_slice(q->metadata).size);
-    if (declared_exists(q))
-        return (struct object){metadata_host(metadata_slice(q->metadata)), declared_name(q), q};
-    return (struct object){name.size < name_plain(stored).size ? v->host : slice_of("", 0), name,
-                           q};
+    return (struct object){virtual_host_of(q->name), declared_name(q), q};
 }
 
 bool
@@ -67,7 +62,7 @@ view_look_up(struct view *v, struct slice name, bool is_exchange, struct object 
     if (is_builtin ? !may_see_standard(v, v->host, name) : !view_may_see(v, stored))
         return view_fail(v, EXIT_DENIED, "the request requires the monitor permission on %s",
                          stored);
-    return is_builtin || (q != NULL && view_is_in_path(v, view_object_of(v, q)));
+    return is_builtin || q != NULL;
 }
 
 bool
@@ -88,13 +83,6 @@ names_of(const struct view *v, enum name_index index, const char *prefix)
                               .prefix = slice_from_text(prefix),
                               .viewer = v->command->caller,
                               .permissions = ACCESS_ANY};
-}
-
-static void
-set_prefix(char prefix[STORED_NAME_BYTES + 1], struct slice host, bool is_topic)
-{
-    (void)snprintf(prefix, STORED_NAME_BYTES + 1, "%s%.*s%s", is_topic ? TOPIC_NAME_PREFIX : "",
-                   (int)host.size, (const char *)host.data, host.size > 0 ? "." : "");
 }
 
 void
@@ -148,7 +136,7 @@ view_walk_objects(struct view *v, struct walk w)
     w.visit_cb = visit_object_cb;
     w.omits_topics = w.exchange_cb == NULL;
     if (v->has_host && (w.queue_cb == NULL || w.exchange_cb == NULL))
-        set_prefix(w.prefix, v->host, w.queue_cb == NULL);
+        (void)virtual_host_join(v->host, slice_from_text(""), w.queue_cb == NULL, w.prefix);
     bool is_first_part = v->at.name[0] == '\0';
     for (const char *const *name = STANDARD_EXCHANGES; *name != NULL; name++)
         if (is_first_part && !w.omits_topics &&

@@ -1,8 +1,6 @@
 /* Finds the queues and exchanges that a request of RabbitMQ's management API names or may list.
  *
- * A declared object belongs to the host of its declaration. Any other object belongs to "/", and
- * also to the host of the path if it has that prefix, because AMQP clients find it in both. The
- * standard exchanges of a host need not be stored. Core thread only. */
+ * The standard exchanges of a host need not be stored. Core thread only. */
 #ifndef HF_ADMIN_COMMANDS_MANAGEMENT_WALK_H
 #define HF_ADMIN_COMMANDS_MANAGEMENT_WALK_H
 
@@ -38,7 +36,7 @@ struct walk {
 
 /* Returns true if q is not NULL, has no reserved name, and the caller may see it. */
 bool view_shows(const struct view *v, const struct queue *q);
-/* Returns the host and the original name of q, which borrow from q or v. */
+/* Returns the host and the original name of q, which borrow from q. */
 struct object view_object_of(const struct view *v, const struct queue *q);
 /* Returns true if the path has the object's host, or has no host. */
 bool view_is_in_path(const struct view *v, struct object o);

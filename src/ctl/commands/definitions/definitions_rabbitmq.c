@@ -244,6 +244,6 @@ definitions_convert_rabbitmq(struct definitions *file, struct json_tree_error *r
     char *line = strstr(ret_error->text, ": line ");
     if (line != NULL)
         (void)snprintf(line, sizeof ret_error->text - (size_t)(line - ret_error->text),
-                       ": a vhost is a name prefix, so rename one of the two entries");
+                       ": /NAME and NAME are the same vhost, so rename one of the two entries");
     return st == ST_OK;
 }

@@ -183,7 +183,7 @@ END_TEST
 
 START_TEST(the_limit_of_a_declared_queue_counts_requeues_and_lost_links)
 {
-    broker_metadata_set_attribute(w.b, demo(), METADATA_HOST, slice_from_text("/"));
+    broker_metadata_set_attribute(w.b, demo(), METADATA_IS_DECLARED, slice_from_text("true"));
     set_setting(&w, SETTING_ON_EXHAUSTED, POLICY_DEAD_LETTER);
     set_setting(&w, SETTING_MAX_DELIVERIES, 2);
     attach(1, 0, 2);

@@ -134,7 +134,7 @@ START_TEST(invalid_limit_or_host_is_refused)
     rig091_init(r, false);
     SEND(r, 0, CONNECTION_START_OK, .mechanism = LITERAL("ANONYMOUS"));
     SEND(r, 0, CONNECTION_TUNE_OK, .frame_max = _i == 0 ? 8 : 0, .channel_max = _i == 1 ? 2048 : 0);
-    SEND(r, 0, CONNECTION_OPEN, .virtual_host = slice_from_text(_i == 2 ? "a.b" : "a"));
+    SEND(r, 0, CONNECTION_OPEN, .virtual_host = slice_from_text(_i == 2 ? "a~b" : "a"));
     EXPECT("0:connection.start 0:connection.tune 0:connection.close(530)");
     teardown();
 }
