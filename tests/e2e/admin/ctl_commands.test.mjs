@@ -18,7 +18,7 @@ import {
 } from "../lib/ctl.mjs";
 import { cluster, https, node, wss } from "../lib/ctl_cluster.mjs";
 
-/** Returns one invocation of every command: its name, its arguments, and its exit code if that is not 0. */
+/** Returns invocations, each with the command's name, its arguments, and its exit code if that is not 0. */
 function calls() {
   const id = ctl(["pub", "one", ...wss()]).stdout.trim();
   const dead = ctl(["pub", "two", ...wss()]).stdout.trim();
@@ -68,8 +68,6 @@ function calls() {
     ["msg purge", ["--queue", "demo", "--dry-run"]],
     ["dlq redrive", ["--all", "--queue", "demo", "--dry-run"]],
     ["dlq purge", ["--queue", "demo", "--yes"]],
-    ["consumer list", ["--queue", "demo"]],
-    ["client list", []],
     ["consumer end", ["77", "--queue", "demo", "--yes"], EXIT.notFound],
     ["msg move", ["--queue", "second"]],
     ["msg promote", ["--queue", "second", "--all"]],
@@ -178,24 +176,29 @@ const elsewhere = [
   "topic restore",
 ];
 
+/** Returns the first example in the help of a command that calls() omits. Add the command there if that example fails. */
+function exampleOf(c) {
+  const [, line] = new RegExp(`^Examples?:\n  holdfastctl ${name(c)}(.*)`, "m").exec(
+    ctl([...words(c), "--help"]).stdout,
+  );
+  const args = [...line.matchAll(/'([^']*)'|\S+/g)].map(([word, quoted]) => quoted ?? word);
+  return [name(c), c.options.includes("yes") ? [...args, "--yes"] : args];
+}
+
 test("every command prints one document with --json", () => {
   const commands = table();
-  const called = [];
-  for (const [which, args = [], ...status] of calls()) {
+  const listed = calls();
+  const others = commands.filter((c) => !listed.some(([which]) => which === name(c)) && !elsewhere.includes(name(c)));
+  listed.push(["queue create", ["orders"]], ...others.map(exampleOf), ["queue delete", ["orders", "--yes"]]);
+  for (const [which, args = [], ...status] of listed) {
     const c = commands.find((d) => name(d) === which);
     assert.ok(c, `${which}: no such command`);
     const transport = c.noun === "context" ? [] : c.socket ? node() : c.wss ? wss() : [];
     const r = ctl([...words(c), ...args, ...transport, "--json"]);
     if (status.length === 0 || status[0] !== undefined)
-      assert.equal(r.status, status[0] ?? 0, `${which}: ${r.stdout} ${r.stderr}`);
+      assert.equal(r.status, status[0] ?? 0, `${which} ${args}: ${r.stdout} ${r.stderr}`);
     document(r, which);
-    called.push(which);
   }
-  assert.deepEqual(
-    commands.map(name).filter((c) => !called.includes(c) && !elsewhere.includes(c)),
-    [],
-    "these commands are missing from calls()",
-  );
 });
 
 test("commands behave the same over the control socket and over the admin port", () => {
