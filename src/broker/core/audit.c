@@ -14,6 +14,7 @@
 #include "queue/jobs/schedule.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
+#include "queue/message/requeue.h"
 #include "queue/metadata_fields.h"
 #include "queue/task.h"
 #include "queue/tenant/access.h"
@@ -742,11 +743,18 @@ unreported_expired(const struct queue *q)
     return q->ledger.removed[REMOVED_EXPIRED_UNDELIVERED] - q->notified.expired_total;
 }
 
+static uint64_t
+unreported_dead(const struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    return q->notified.dead_since + min_u64(lq->forward.unreported, q->counts.dead);
+}
+
 void
 notifications_schedule(struct broker *b, struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
-    uint64_t dead_ms = due_ms(q, q->notified.dead_since, q->notified.dead_ms);
+    uint64_t dead_ms = due_ms(q, unreported_dead(lq), q->notified.dead_ms);
     uint64_t missed_ms = due_ms(q, q->notified.missed_since, q->notified.missed_ms);
     uint64_t expired_ms = due_ms(q, unreported_expired(q), q->notified.expired_ms);
     uint64_t at_ms = min_u64(min_u64(dead_ms, missed_ms), expired_ms);
@@ -766,6 +774,8 @@ add_notification(struct broker *b,
     begin(b, &d, action, q);
     json_put_u64(&d.w, "count", count);
     json_put_u64(&d.w, "total", total);
+    if (action == EVENT_DEAD_LETTERS && queue_dead_route(q, DEAD_NACK).form == DEAD_TO_EXCHANGE)
+        json_put_bool(&d.w, "forwards", true);
     finish(b, &d);
 }
 
@@ -773,9 +783,11 @@ void
 notifications_send(struct broker *b, struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
-    if (due_ms(q, q->notified.dead_since, q->notified.dead_ms) <= b->clock.time_ms)
-        add_notification(b, q, EVENT_DEAD_LETTERS, q->notified.dead_since,
+    if (due_ms(q, unreported_dead(lq), q->notified.dead_ms) <= b->clock.time_ms) {
+        add_notification(b, q, EVENT_DEAD_LETTERS, unreported_dead(lq),
                          queue_dead_letters(b->state, q));
+        lq->forward.unreported = 0;
+    }
     if (due_ms(q, q->notified.missed_since, q->notified.missed_ms) <= b->clock.time_ms)
         add_notification(b, q, EVENT_MISSED, q->notified.missed_since, count_missed(b->state, q));
     if (due_ms(q, unreported_expired(q), q->notified.expired_ms) <= b->clock.time_ms)

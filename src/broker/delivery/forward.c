@@ -6,9 +6,11 @@
 #include "broker/delivery/forward.h"
 
 #include "base/mem.h"
+#include "broker/core/audit.h"
 #include "broker/core/internal.h"
 #include "broker/core/lifetime.h"
 #include "broker/core/upcalls.h"
+#include "broker/delivery/forwarded.h"
 #include "broker/delivery/trim.h"
 #include "broker/publish/successor.h"
 #include "queue/message/ledger.h"
@@ -272,11 +274,28 @@ must_wait(const struct attempt *a)
     return a->verdict == SUCCESSOR_WAITS || a->verdict == SUCCESSOR_FULL;
 }
 
+/* Counts a failed message that stays in its queue for the next notification, unless an earlier
+ * attempt has done that. */
+static void
+count_unforwarded(const struct attempt *a, const struct message *m)
+{
+    const struct forwarder *f = a->lq->forward.forwarder;
+    bool is_new = f->pass == PASS_BACKLOG ? m->dead_ms > a->lq->queue->notified.dead_ms
+                                          : f->done_bytes < f->listed.size;
+    if (a->cursor != &f->main || !is_new || (FORWARDED_FAILURES >> m->dead_reason & 1) == 0)
+        return;
+    a->lq->forward.unreported++;
+    notifications_schedule(a->b, a->lq);
+}
+
 static void
 examine(struct attempt *a, const struct message *m)
 {
     a->id = m->id;
     a->verdict = successor_admit(a->b, m, is_held_cb, a, &a->successor);
+    if (a->verdict == SUCCESSOR_UNROUTABLE ||
+        (a->verdict == SUCCESSOR_FULL && a->successor.is_unattended))
+        count_unforwarded(a, m);
     if (a->verdict == SUCCESSOR_FULL && hold(a))
         a->verdict = SUCCESSOR_NONE;
     a->lq->forward.awaits_binding |= a->verdict == SUCCESSOR_PAUSED;

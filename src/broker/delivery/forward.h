@@ -16,6 +16,7 @@
 #define HF_BROKER_FORWARD_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 struct broker;
 struct forwarder;
@@ -29,6 +30,9 @@ struct forward_queue {
     struct forwarder *forwarder;
     /* True if a skipped dead letter may wait for a throttled filter. */
     bool awaits_binding;
+    /* The failed messages that found no destination or no space since the last dlq.grown. A new
+     * leader counts them again in its first pass. */
+    uint32_t unreported;
 };
 
 /* Schedules the forwarding of a message that is becoming a dead letter, if its queue forwards. */

@@ -2,7 +2,9 @@
 #include "broker/publish/successor.h"
 
 #include "broker/backlog/wakeups.h"
+#include "broker/core/audit.h"
 #include "broker/core/internal.h"
+#include "broker/delivery/forwarded.h"
 #include "broker/publish/publish.h"
 #include "broker/tenant/publish_rate.h"
 #include "broker/tenant/storage_quota.h"
@@ -10,6 +12,7 @@
 #include "broker/topic/route.h"
 #include "broker/topic/spool.h"
 #include "protocol/content/forwarding.h"
+#include "queue/events.h"
 #include "queue/forward_fields.h"
 #include "queue/message/origin.h"
 #include "queue/snapshot/digest.h"
@@ -35,12 +38,14 @@ struct survey {
     uint64_t account; /* The account of the original. */
     const struct forwarding *forwarding;
     bool needs_declared; /* If set, a destination must be a declared queue. */
+    const struct queue *origin;
     uint64_t route;
     uint32_t destinations;
     /* The destinations that accept any number of copies without an ack, as dead letters. */
     uint32_t unbounded;
     uint64_t max_alive; /* The most messages in one destination, without its dead letters. */
     uint64_t max_dead;
+    bool is_unattended;   /* See successor.is_unattended. */
     bool is_oversized;    /* True if the message would not fit in a destination that was empty. */
     bool may_match_later; /* True if a filter that was not evaluated may select the message. */
 };
@@ -51,10 +56,21 @@ name_of(const struct queue *q)
     return metadata_original_name(metadata_slice(q->metadata), slice_from_text(q->name));
 }
 
+static bool
+has_consumer(const struct queue *q)
+{
+    const struct leader_queue *lq = leader_queue_peek(q);
+    return lq != NULL &&
+           (lq->polls.count > 0 ||
+            lq->clients.logged_in[QUEUE_DISTRIBUTE][ROLE_SUBSCRIBER] > lq->roles.passive_links);
+}
+
 static void
 add_destination(struct survey *v, const struct queue *q)
 {
     v->destinations++;
+    v->is_unattended |=
+        q != v->origin && !has_consumer(q) && !(queue_forwards(q) && queue_has_ttl(q));
     v->unbounded += queue_forwards(q) || q->settings[SETTING_DEAD_LETTER_QUEUE] != 0 ||
                     q->counts.dead >= STARVED_MESSAGES;
     v->max_alive = max_u64(v->max_alive, q->counts.messages - q->counts.dead);
@@ -263,8 +279,12 @@ successor_admit(struct broker *b,
                                     .is_returned = origin_is_returned(m)};
     bool is_repeated = forwarding_is_repeated(&forwarding);
     bool is_by_names = target.exchange.size == 0 && forwarding_has_copies(&forwarding);
-    struct survey survey = {b, &ret->publish, m->fields.account, &forwarding,
-                            .needs_declared = needs_declared(q, &target)};
+    struct survey survey = {b,
+                            &ret->publish,
+                            m->fields.account,
+                            &forwarding,
+                            .needs_declared = needs_declared(q, &target),
+                            .origin = q};
     if (!target.has_key)
         target.key = forwarding_routing_key(&forwarding);
     if (target.key.size > ORIGINAL_NAME_BYTES || !find_target(b, q, &target, is_by_names, ret))
@@ -288,6 +308,7 @@ successor_admit(struct broker *b,
         verdict = SUCCESSOR_WAITS;
     if (verdict != SUCCESSOR_ADMITTED)
         blob_put(ret->publish.body);
+    ret->is_unattended = survey.is_unattended && (FORWARDED_FAILURES >> m->dead_reason & 1) != 0;
     return verdict;
 }
 
@@ -295,13 +316,18 @@ void
 successor_publish(struct broker *b, struct message *m, struct successor *s)
 {
     struct leader_queue *from = leader_queue_use(m->queue);
-    const struct record_message fields = {.id = m->id, .removal = REMOVED_MOVED};
+    const struct record_message fields = {
+        .id = m->id, .removal = REMOVED_MOVED, .is_unattended = s->is_unattended};
     const struct tenant original = {.account = m->fields.account};
     const struct tenant *payer = s->keeps_account ? &original : s->tenant;
     uint64_t batch;
     batch_pin(b);
     message_remove(b->state, m, REMOVED_MOVED);
     batch_add_message(b, from, RECORD_DLQ_DELETE, &fields);
+    if (s->is_unattended) {
+        events_count_dead_letter(b->state, from->queue);
+        notifications_schedule(b, from);
+    }
     if (s->is_by_names) {
         b->pager.in_window.later_bytes += (uint64_t)route_latest(b)->copies * s->publish.body->size;
         route_publish_names(b, payer, &s->publish);

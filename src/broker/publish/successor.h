@@ -30,7 +30,10 @@ struct successor {
     struct slice host;
     struct tenant *tenant;
     bool keeps_account; /* If set, the original's account is charged instead of `tenant`. */
-    uint64_t route;     /* A hash of the destinations, for SUCCESSOR_FULL. */
+    /* True if a consumer has failed on the message, and another queue gets it that has no consumer
+     * and does not forward it after a time to live. It then counts for the notification dlq.grown. */
+    bool is_unattended;
+    uint64_t route; /* A hash of the destinations, for SUCCESSOR_FULL. */
     struct publish_fields publish;
 };
 

@@ -327,7 +327,8 @@ message_dead_letter(struct state *s,
         message_remove(s, m, is_dead_already ? REMOVED_MERGED : REMOVED_DISCARDED);
         return;
     }
-    /* Delays and retries are built from forwarding, so it causes no notification. */
+    /* Delays and retries are built from forwarding, so only the destination shows whether a
+     * forwarded message counts (broker/publish/successor.h). */
     if (route.form != DEAD_TO_EXCHANGE)
         events_count_dead_letter(s, m->queue);
     if (how->dead_letter_cb != NULL)

@@ -116,6 +116,8 @@ apply_message(struct state *s, struct queue *q, const struct record *record, uin
         assert(m->state == MESSAGE_DEAD &&
                "a DLQ_DELETE record refers to a message that is not a dead letter");
         message_remove(s, m, fields->removal);
+        if (fields->is_unattended != 0)
+            events_count_dead_letter(s, q);
     }
     if ((type == RECORD_ACK || type == RECORD_DELETE) && fields->consumer.size > 0)
         (void)outcomes_amend(q, &fields->id, OUTCOME_TEXT_CONSUMER, fields->consumer);

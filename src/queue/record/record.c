@@ -225,6 +225,8 @@ code_message(struct record_codec c, enum record_type type, struct record_message
         CODE_U8(c, message->removal);
     if (type == RECORD_NACK || type == RECORD_MOVE_TO_DLQ)
         code_optional(c, &message->dead_order);
+    if (type == RECORD_DLQ_DELETE)
+        code_optional(c, &message->is_unattended);
     if (type == RECORD_ACK || type == RECORD_DELETE)
         code_consumer_name(c, &message->consumer);
 }

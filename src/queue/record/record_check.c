@@ -296,8 +296,9 @@ fields_are_valid(const struct record *record)
     case RECORD_ACK:
         return true;
     case RECORD_DELETE:
-    case RECORD_DLQ_DELETE:
         return record->message.removal < OUTCOME_REMOVALS;
+    case RECORD_DLQ_DELETE:
+        return record->message.removal < OUTCOME_REMOVALS && record->message.is_unattended <= 1;
     case RECORD_LEDGER_ADD:
         return record->ledger.is_imported <= 1;
     case RECORD_TRANSFER:

@@ -170,6 +170,8 @@ struct record_message {
     /* For NACK and MOVE_TO_DLQ, the message's order number in the dead-letter queue, or
      * 0 if dead letters stay in their own queue. */
     uint64_t dead_order;
+    /* For DLQ_DELETE, 1 if the message was forwarded and counts for the notification dlq.grown. */
+    uint64_t is_unattended;
     uint8_t cause;   /* For MOVE_TO_DLQ, an enum move_cause. */
     uint8_t removal; /* For DELETE and DLQ_DELETE, an enum removal_reason. */
     /* For ACK and DELETE, the name of a consumer that has no session. May be empty. */

@@ -13,6 +13,7 @@
 #include "broker/tenant/access.h"
 #include "encoding/amqp091_death.h"
 #include "protocol/content/content.h"
+#include "queue/events.h"
 #include "queue/forward_fields.h"
 #include "queue/message/ledger.h"
 #include "queue/message/requeue.h"
@@ -201,6 +202,69 @@ START_TEST(dead_letters_leave_in_the_order_of_their_rejection_but_an_operators_s
     tick(1);
     consume_in_order(1, 2);
     ck_assert_uint_eq(named("work")->counts.dead, 1);
+}
+END_TEST
+
+/* Returns the counts of all dlq.grown events about the queue "work". */
+static const char *
+grown(void)
+{
+    static char text[256];
+    size_t size = 0;
+    text[0] = '\0';
+    for (const struct stored_event *e = events_after(w.state, 0); e != NULL; e = events_next(e))
+        if (e->fields.action == EVENT_DEAD_LETTERS && slice_equal_text(e->fields.name, "work"))
+            size += (size_t)snprintf(text + size, sizeof text - size, "%.10s",
+                                     (const char *)e->fields.details.data);
+    return text;
+}
+
+static void
+reject_one(void)
+{
+    send_to("", "work", 1);
+    dead_letter(waiting_first(named("work")), DEAD_NACK);
+    run_for(20, 1);
+}
+
+/* The destinations are a queue, an exchange, a missing queue, an exchange without bindings, and a
+ * queue with a dead-letter exchange of its own. */
+START_TEST(failures_behind_an_exchange_are_notified_once_across_a_failover)
+{
+    static const char *const routes[][2] = {
+        {"", "demo"}, {"x", NULL}, {"", "none"}, {"y", NULL}, {"", "dead"}};
+    begin(0, 0, KEY_MODE_NONE);
+    bind_fanout("x", "demo");
+    declare(routed_exchange("y", "fanout", NULL));
+    declare(routed_queue("dead", "y", NULL));
+    declare(routed_queue("work", routes[_i][0], routes[_i][1]));
+    for (int i = 0; i < 3; i++)
+        reject_one();
+    ck_assert_str_eq(grown(), "\"count\":1,");
+    fail_over();
+    run_for(1000000, 5000);
+    ck_assert_str_eq(grown(), "\"count\":1,\"count\":2,");
+}
+END_TEST
+
+START_TEST(retry_loops_and_delays_and_handled_failures_are_not_notified)
+{
+    begin(0, 0, KEY_MODE_NONE);
+    declare(expiring("retry", "", "work", 50));
+    declare(_i == 2 ? expiring("work", "", "demo", 50)
+                    : routed_queue("work", "",
+                                   _i == 0   ? "retry"
+                                   : _i == 1 ? "demo"
+                                             : "work"));
+    if (_i == 1)
+        subscribe(&w, 77);
+    if (_i == 2)
+        send_to("", "work", 1);
+    else
+        reject_one();
+    run_for(200, 5);
+    ck_assert_uint_eq(ledger_removed(named("work"), REMOVED_MOVED), 1);
+    ck_assert_str_eq(grown(), "");
 }
 END_TEST
 
@@ -976,6 +1040,8 @@ suite_forward(void)
     tcase_add_test(c, dead_letters_leave_in_the_order_of_their_rejection_but_an_operators_stay);
     tcase_add_loop_test(c, a_full_destination_delays_all_copies_across_paging_and_a_failover, 0, 2);
     tcase_add_loop_test(c, a_full_destination_holds_back_only_its_own_messages, 0, 8);
+    tcase_add_loop_test(c, failures_behind_an_exchange_are_notified_once_across_a_failover, 0, 5);
+    tcase_add_loop_test(c, retry_loops_and_delays_and_handled_failures_are_not_notified, 0, 4);
     tcase_add_test(c, more_dead_letters_than_the_leader_lists_leave_in_turns);
     tcase_add_loop_test(c, unroutable_dead_letters_block_nothing_and_are_retried_rarely, 0, 2);
     tcase_add_loop_test(c, a_delay_queue_that_has_used_up_the_memory_or_quota_or_disk_drains, 0, 3);
