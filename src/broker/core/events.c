@@ -5,6 +5,7 @@
 #include "broker/core/events.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "broker/core/internal.h"
 #include "broker/core/outbox.h"
 #include "broker/core/time_offset.h"
@@ -40,6 +41,10 @@ sight_of(const struct viewer *viewer, const struct record_event *f)
 {
     bool is_task = f->action == EVENT_TASK_START || f->action == EVENT_TASK_END;
     if (viewer->is_operator || may_inspect(viewer, f->queue, f->name))
+        return SEES_ALL;
+    /* A key that may see the nodes can also watch the leader change. */
+    if (f->action == EVENT_LEADER && viewer->key != NULL &&
+        (access_permissions(viewer->key, slice_of(NULL, 0)) & ACCESS_TO_SEE) != 0)
         return SEES_ALL;
     if (is_task && f->topic != 0 && may_inspect(viewer, f->topic, f->topic_name))
         return SEES_NO_ACTOR;
@@ -136,6 +141,24 @@ fits(const struct broker *b, const struct event_query *query, const struct recor
            (name.size == 0 || is_named(f->name, name) || is_named(f->topic_name, name));
 }
 
+/* Writes what a reader needs to detect a gap or a restore. The page has examined `scanned` events. */
+static void
+put_continuity(struct json_writer *w,
+               const struct state *s,
+               uint64_t after,
+               const struct stored_event *last,
+               uint64_t scanned)
+{
+    const struct stored_event *start = after == 0 ? NULL : events_after(s, after - 1);
+    if (start != NULL && start->number == after)
+        json_put_u64(w, "after_ms", start->fields.at_ms);
+    if (last == NULL)
+        return;
+    json_put_u64(w, "last_ms", last->fields.at_ms);
+    if (excess_u64(last->number, after) > scanned)
+        json_put_u64(w, "evicted", last->number - after - scanned);
+}
+
 bool
 broker_read_events(const struct broker *b,
                    const struct event_query *query,
@@ -147,8 +170,9 @@ broker_read_events(const struct broker *b,
     const struct stored_event *last = events_newest(b->state);
     size_t full_size = w->out->size + EVENTS_PAGE_BYTES;
     uint32_t count = 0;
+    uint32_t scanned = 0;
     json_array_begin(w, "events");
-    for (int scanned = 0; e != NULL && scanned < PAGE_SCANNED; scanned++) {
+    for (; e != NULL && scanned < PAGE_SCANNED; scanned++) {
         work_charge(b, WORK_VISIT_STEPS);
         enum sight sight = fits(b, query, &e->fields) ? sight_of(viewer, &e->fields) : SEES_NOTHING;
         if (sight != SEES_NOTHING) {
@@ -162,6 +186,7 @@ broker_read_events(const struct broker *b,
     json_array_end(w);
     json_put_u64(w, "last", last == NULL ? 0 : last->number);
     json_put_bool(w, "more", e != NULL);
+    put_continuity(w, b->state, query->after, last, scanned);
     return e != NULL;
 }
 

@@ -35,7 +35,8 @@ struct viewer {
 /* Writes one page of the events that match `query` and that `viewer` may see, as the
  * JSON members "events", "last" and "more". Returns the value of "more", which is
  * true if another page follows. That page starts after the event number "last". A
- * page may be empty even if more pages follow.
+ * page may be empty even if more pages follow. "after_ms", "last_ms" and "evicted" are
+ * described in holdfast-protocol(7).
  *
  * Leader only. Send the result only after the batch from broker_barrier() is
  * committed. */
