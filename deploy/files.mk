@@ -19,6 +19,7 @@ examplesdir = $(docdir)/examples
 examples_DATA = \
 	deploy/backup.conf \
 	deploy/holdfast.conf \
+	deploy/notify.conf \
 	deploy/dns/q.example.net.zone \
 	deploy/grafana/holdfast.json \
 	deploy/haproxy/haproxy.cfg \
@@ -27,7 +28,8 @@ examples_DATA = \
 	deploy/prometheus/prometheus.yml
 
 if HAVE_SYSTEMD
-systemdsystemunit_DATA = units/holdfast.service units/holdfast-backup.service deploy/systemd/holdfast-backup.timer
+systemdsystemunit_DATA = units/holdfast.service units/holdfast-backup.service deploy/systemd/holdfast-backup.timer \
+	units/holdfast-notify.service
 sysusersdir = $(prefix)/lib/sysusers.d
 sysusers_DATA = deploy/systemd/holdfast-users.conf
 tmpfilesdir = $(prefix)/lib/tmpfiles.d
@@ -35,10 +37,13 @@ tmpfiles_DATA = deploy/systemd/holdfast-data.conf
 endif
 
 # The units contain the absolute paths of their programs.
-CLEANFILES += units/holdfast.service units/holdfast-backup.service
+CLEANFILES += units/holdfast.service units/holdfast-backup.service units/holdfast-notify.service
 units/holdfast.service: $(srcdir)/deploy/systemd/holdfast.service Makefile
 	$(AM_V_GEN)$(MKDIR_P) units && \
 	    sed 's|/usr/local/sbin/|$(sbindir)/|' $(srcdir)/deploy/systemd/holdfast.service >$@.new && mv $@.new $@
 units/holdfast-backup.service: $(srcdir)/deploy/systemd/holdfast-backup.service Makefile
 	$(AM_V_GEN)$(MKDIR_P) units && \
 	    sed 's|/usr/local/bin/|$(bindir)/|' $(srcdir)/deploy/systemd/holdfast-backup.service >$@.new && mv $@.new $@
+units/holdfast-notify.service: $(srcdir)/deploy/systemd/holdfast-notify.service Makefile
+	$(AM_V_GEN)$(MKDIR_P) units && \
+	    sed 's|/usr/local/bin/|$(bindir)/|' $(srcdir)/deploy/systemd/holdfast-notify.service >$@.new && mv $@.new $@

@@ -4,6 +4,7 @@ tests_unit_test_ctl_SOURCES = \
 	tests/unit/ctl/suites.h \
 	tests/unit/ctl/test_exit.c \
 	tests/unit/ctl/test_login.c \
+	tests/unit/ctl/test_notices.c \
 	tests/unit/ctl/test_options.c \
 	tests/unit/ctl/test_policies.c \
 	tests/unit/ctl/test_progress.c \

@@ -219,6 +219,7 @@ handle_problem_list(struct command *command)
 {
     struct report r = begin(command);
     put_source(&r);
+    json_put_string(&r.w, "cluster_name", command->node->config->cluster_name);
     if (!has_surveyed(command, &r, NULL))
         return;
     report_problems(&r, NULL, &command->text);

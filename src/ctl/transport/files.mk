@@ -11,6 +11,7 @@ src_ctl_transport_libctl_transport_a_SOURCES = \
 	src/ctl/transport/login.c src/ctl/transport/login.h \
 	src/ctl/transport/login_file.c src/ctl/transport/login_file.h \
 	src/ctl/transport/logins.c src/ctl/transport/logins.h \
+	src/ctl/transport/outgoing.c src/ctl/transport/outgoing.h \
 	src/ctl/transport/pages.c src/ctl/transport/pages.h \
 	src/ctl/transport/socket.c src/ctl/transport/socket.h \
 	src/ctl/transport/target.c src/ctl/transport/target.h

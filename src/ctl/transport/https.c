@@ -90,8 +90,8 @@ format_address(const char *host, const char *port, char out[HTTPS_NAME_BYTES])
                    strchr(host, ':') != NULL ? "[%.255s]:%.7s" : "%.255s:%.7s", host, port);
 }
 
-static bool
-is_loopback(const char *host)
+bool
+https_is_loopback(const char *host)
 {
     struct in_addr v4;
     struct in6_addr v6;
@@ -138,7 +138,7 @@ static const char *
 proxy_variable(const struct https *h, const struct dial_address *url)
 {
     static const char *const names[] = {"https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"};
-    if (is_loopback(url->host) || bypasses_proxy(expected_name(h, url)))
+    if (https_is_loopback(url->host) || bypasses_proxy(expected_name(h, url)))
         return NULL;
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         const char *value = getenv(names[i]);

@@ -34,4 +34,7 @@ https_post(const struct options *o, struct slice line, struct https **ret_https)
 enum status https_read(struct https *h, uint64_t timeout_ms, struct bytes *out) MUST_USE;
 void https_free(struct https *h); /* Closes the connection and frees h. Accepts NULL. */
 
+/* Returns true if host is a loopback address without brackets, or is or ends in "localhost". */
+bool https_is_loopback(const char *host);
+
 #endif

@@ -133,6 +133,7 @@ function calls() {
     ["key list"],
     ["key self", [], EXIT.usage],
     ["problems"],
+    ["notify", ["--test"], EXIT.usage],
     ["status"],
     ["env", [], EXIT.usage],
     ["key rotate", ["json", "--yes"]],

@@ -7,6 +7,7 @@
 Suite *reply_suite(void);
 Suite *exit_suite(void);
 Suite *login_suite(void);
+Suite *notices_suite(void);
 Suite *options_suite(void);
 Suite *policies_suite(void);
 Suite *progress_suite(void);

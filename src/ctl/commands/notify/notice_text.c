@@ -1,0 +1,496 @@
+/* Words each notice as a title, a description and advice, and joins them into one message. */
+#include "ctl/commands/notify/notice_text.h"
+
+#include "base/text/plural.h"
+#include "base/text/printable.h"
+#include "base/text/text.h"
+#include "base/topic_name.h"
+#include "ctl/cli/answer.h"
+#include "ctl/cli/terminal.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#define DETAILED_MAX   3 /* More notices of one kind become a summary. */
+#define NAMES_MAX      20
+#define WEBHOOK_EVENTS 100
+/* Slack splits a text of more than 4,000 characters, which would end the code block. */
+#define CHAT_BYTES     3200
+
+/* The parts of one notice. The slices point into the notice. */
+struct wording {
+    struct json_object fields;
+    struct json_object details;
+    struct slice name;    /* The stored name of the queue or topic, or empty. */
+    struct bytes subject; /* The queue, topic, node or cluster. */
+    struct bytes what;    /* A few words, such as "3 new dead letters". */
+    struct bytes text;    /* Complete lines. */
+};
+
+static struct slice
+slice_of_bytes(const struct bytes *b)
+{
+    return slice_of(b->data, b->size);
+}
+
+/* Appends a string member without its JSON escapes and control characters. */
+static void
+put_member(struct bytes *out, const struct json_object *o, const char *key)
+{
+    struct bytes plain = {0};
+    if (reply_text(o, key).size > 0)
+        printable_put_inline(out, json_unescape_loosely(reply_text(o, key), &plain));
+    bytes_fini(&plain);
+}
+
+static void
+put_time(struct bytes *out, uint64_t wall_ms)
+{
+    char text[TERMINAL_TIME_BYTES];
+    terminal_time(wall_ms / 1000, text);
+    bytes_printf(out, "%s UTC", text);
+}
+
+/* Appends a line of advice, and replaces each NAME in it with the queue's or topic's name. */
+static void
+advise(struct wording *w, const char *advice)
+{
+    bytes_put_text(&w->text, "What to do: ");
+    for (const char *at; (at = strstr(advice, "NAME")) != NULL; advice = at + strlen("NAME")) {
+        bytes_put(&w->text, advice, (size_t)(at - advice));
+        printable_put_inline(&w->text, name_plain(w->name));
+    }
+    bytes_printf(&w->text, "%s\n", advice);
+}
+
+/* --- Events --- */
+
+static void
+word_dead_letters(struct wording *w, uint64_t count)
+{
+    uint64_t total = reply_u64(&w->details, "total");
+    bytes_printf(&w->what, "%" PRIu64 " new dead letter%s", count, plural(count));
+    bytes_printf(&w->text, "The queue has given up on %" PRIu64 " message%s.", count,
+                 plural(count));
+    if (total > count)
+        bytes_printf(&w->text, " It now has %" PRIu64 " dead letters.", total);
+    bytes_put_u8(&w->text, '\n');
+    if (reply_bool(&w->details, "forwards")) {
+        advise(w,
+               "They went to its dead-letter exchange, which 'holdfastctl queue show NAME' names. "
+               "'holdfastctl problems' shows which queue holds them, and how to redrive them.");
+        w->name = slice_of(NULL, 0); /* The overview lists that queue. */
+        return;
+    }
+    advise(w, "See the reasons with 'holdfastctl dlq groups --queue NAME', and fix the cause. Then "
+              "run 'holdfastctl dlq redrive --queue NAME --all'.");
+}
+
+static void
+word_expired(struct wording *w, uint64_t count)
+{
+    bytes_printf(&w->what, "%" PRIu64 " message%s expired", count, plural(count));
+    bytes_put_text(&w->text, "Their time ran out before the queue delivered them.\n");
+    advise(w, "Check the consumers, and the retention and time to live in 'holdfastctl queue show "
+              "NAME'.");
+}
+
+static void
+word_missed(struct wording *w, uint64_t count)
+{
+    bytes_printf(&w->what, "%" PRIu64 " message%s missed", count, plural(count));
+    bytes_put_text(&w->text, "They left the topic's archive before the subscription read them.\n");
+    advise(w, "Ask the publisher to send them again. Add consumers, or keep a longer archive.");
+}
+
+static void
+word_trimmed(struct wording *w, uint64_t count)
+{
+    (void)count;
+    bytes_put_text(&w->what, "archive trimmed");
+    bytes_put_text(&w->text, "Its oldest part was deleted early. A replay now reaches back to ");
+    put_time(&w->text, reply_u64(&w->details, "since_ms"));
+    bytes_put_text(&w->text, ".\n");
+    advise(w, "See 'holdfastctl archive status'. Raise archive-max-bytes, or enlarge the disks.");
+}
+
+static void
+word_task(struct wording *w, uint64_t count)
+{
+    struct slice state = reply_text(&w->details, "state");
+    count = reply_u64(&w->details, "moved");
+    put_member(&w->what, &w->details, "kind");
+    bytes_put_u8(&w->what, ' ');
+    put_member(&w->what, &w->details, "state");
+    bytes_put_text(&w->text, "The task ");
+    put_member(&w->text, &w->details, "task");
+    bytes_printf(&w->text, " has ended after %" PRIu64 " message%s.", count, plural(count));
+    if (slice_equal_text(state, "failed"))
+        bytes_put_u8(&w->text, ' ');
+    put_member(&w->text, &w->details, "failure");
+    bytes_put_u8(&w->text, '\n');
+    advise(w, slice_equal_text(state, "failed")      ? "Fix the cause, and start the task again."
+              : slice_equal_text(state, "cancelled") ? "Start the task again if you need the rest."
+                                                     : "Nothing. The task is complete.");
+}
+
+static void
+word_leader(struct wording *w, uint64_t count)
+{
+    (void)count;
+    bytes_printf(&w->what, "failover to node %" PRIu64, reply_u64(&w->details, "node"));
+    bytes_printf(&w->text, "The previous leader was node %" PRIu64 ". The reason is ",
+                 reply_u64(&w->details, "previous"));
+    put_member(&w->text, &w->details, "reason");
+    bytes_put_text(&w->text, ", which holdfast-audit(7) explains.\n");
+    advise(w, "Read that node's log with 'journalctl -u holdfast'.");
+}
+
+static void
+word_gap(struct wording *w, uint64_t count)
+{
+    bytes_put_text(&w->what, "notifications may be missing");
+    if (count > 0)
+        bytes_printf(&w->text,
+                     "The cluster evicted %" PRIu64 " event%s before they could be read.\n", count,
+                     plural(count));
+    else
+        bytes_put_text(&w->text, "The saved position of holdfastctl notify was unreadable.\n");
+    advise(w, "Look for dead letters and failed tasks in the console.");
+}
+
+static void
+word_restored(struct wording *w, uint64_t count)
+{
+    (void)count;
+    bytes_put_text(&w->what, "restored or replaced");
+    bytes_put_text(&w->text,
+                   "The cluster no longer has the last event that was read from it. "
+                   "Notifications continue, but those from just before can be missing.\n");
+    advise(w,
+           "If nobody has restored a backup, check that the address leads to the right cluster.");
+}
+
+/* count is the number of failed checks. */
+static void
+word_test(struct wording *w, uint64_t count)
+{
+    bytes_put_text(&w->what, count == 0 ? "test message" : "test failed");
+    bytes_put_text(&w->text, "Somebody has run 'holdfastctl notify --test'.\n");
+    advise(w, count == 0 ? "Nothing. Messages reach you."
+                         : "Fix the error that the command has printed. Messages reach you, but it "
+                           "cannot watch the cluster.");
+}
+
+static void
+word_event(struct wording *w, const struct notice *n)
+{
+    static const struct {
+        const char *action;
+        void (*word_cb)(struct wording *w, uint64_t count);
+    } actions[] = {
+        {"dlq.grown", word_dead_letters},
+        {"msg.expired", word_expired},
+        {"subscription.missed", word_missed},
+        {"archive.trimmed", word_trimmed},
+        {"task.end", word_task},
+        {"cluster.leader", word_leader},
+        {"notify.gap", word_gap},
+        {"notify.restored", word_restored},
+        {"notify.test", word_test},
+    };
+    if (json_find(&w->fields, "details") != NULL)
+        (void)reply_parse(json_find(&w->fields, "details")->value, &w->details);
+    for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++)
+        if (slice_equal_text(reply_text(&w->fields, "action"), actions[i].action))
+            actions[i].word_cb(w, n->count);
+    if (w->what.size == 0) { /* A newer cluster can have further actions. */
+        put_member(&w->what, &w->fields, "action");
+        advise(w, "See 'holdfastctl notifications'.");
+    }
+    bytes_put_text(&w->text, "Time: ");
+    put_time(&w->text, reply_u64(&w->fields, "at_ms"));
+    bytes_put_u8(&w->text, '\n');
+}
+
+/* --- Problems --- */
+
+static const char *
+ending_of(const struct notice *n)
+{
+    if (n->is_eased)
+        return "The problem is now only a warning.";
+    if (n->rank == RANK_OUTAGE)
+        return "The cluster answers again, and has a leader.";
+    return slice_begins_with(slice_from_text(n->key), "node-down ")
+               ? "The node is back, or is no longer a member."
+               : "The problem has ended.";
+}
+
+static void
+word_problem(struct wording *w, const struct notice *n)
+{
+    put_member(&w->what, &w->fields, "kind");
+    for (size_t i = 0; i < w->what.size; i++)
+        if (w->what.data[i] == '-')
+            w->what.data[i] = ' ';
+    if (n->has_ended)
+        bytes_printf(&w->text, "%s%s\n", ending_of(n),
+                     n->is_reported ? "" : " This was its last description:");
+    if (!n->has_ended || !n->is_reported) {
+        put_member(&w->text, &w->fields, "text");
+        bytes_put_u8(&w->text, '\n');
+        put_member(&w->text, &w->fields, "cause");
+        bytes_put_u8(&w->text, '\n');
+    }
+    if (!n->has_ended) {
+        bytes_put_text(&w->text, "What to do: ");
+        put_member(&w->text, &w->fields, "next");
+        bytes_put_u8(&w->text, '\n');
+    }
+    bytes_put_text(&w->text, n->has_ended ? "From " : "Since ");
+    put_time(&w->text, n->start_wall_ms);
+    if (n->has_ended) {
+        bytes_put_text(&w->text, " to ");
+        put_time(&w->text, n->last_wall_ms);
+    }
+    bytes_put_u8(&w->text, '\n');
+}
+
+/* --- One notice --- */
+
+static void
+wording_init(struct wording *w, const struct notice *n)
+{
+    *w = (struct wording){.subject = {0}};
+    json_object_init(&w->fields);
+    json_object_init(&w->details);
+    (void)reply_parse(slice_of_bytes(&n->fields), &w->fields);
+    w->name = reply_text(&w->fields, n->rank == RANK_EVENT ? "name" : "queue");
+    if (w->name.size > 0) {
+        bytes_put_text(&w->subject, name_is_topic(w->name) ? "Topic " : "Queue ");
+        printable_put_inline(&w->subject, name_plain(w->name));
+    } else if (n->node != 0) {
+        bytes_printf(&w->subject, "Node %" PRIu64, n->node);
+    } else {
+        bytes_put_text(&w->subject, "Cluster");
+    }
+    if (n->rank == RANK_EVENT)
+        word_event(w, n);
+    else
+        word_problem(w, n);
+}
+
+static void
+wording_fini(struct wording *w)
+{
+    json_object_fini(&w->fields);
+    json_object_fini(&w->details);
+    bytes_fini(&w->subject);
+    bytes_fini(&w->what);
+    bytes_fini(&w->text);
+}
+
+static const char *
+label_of(const struct notice *n)
+{
+    if (n->rank == RANK_EVENT)
+        return "";
+    return n->has_ended ? "RESOLVED " : n->is_critical ? "CRITICAL " : "WARNING ";
+}
+
+static void
+put_title(struct bytes *out, const struct notice *n, const struct wording *w)
+{
+    bytes_printf(out, "%s%.*s: %.*s", label_of(n), SLICE_ARGS(slice_of_bytes(&w->subject)),
+                 SLICE_ARGS(slice_of_bytes(&w->what)));
+}
+
+/* --- The message --- */
+
+struct composer {
+    struct notice_text *t;
+    const struct notices *s;
+    bool wants_ended;  /* Problems that have ended come after everything else. */
+    uint64_t count;    /* The notices so far. */
+    struct slice name; /* Their queue or topic if they all have the same, and otherwise empty. */
+};
+
+static const struct notice *
+next_pending(const struct composer *c, const struct notice *n)
+{
+    do
+        n = notices_next(c->s, n);
+    while (n != NULL && (!n->is_pending || n->has_ended != c->wants_ended));
+    return n;
+}
+
+static bool
+is_same_kind(const struct notice *a, const struct notice *b)
+{
+    return a->rank == b->rank && strncmp(a->key, b->key, strcspn(a->key, " ") + 1) == 0;
+}
+
+/* Writes the notices of one kind, which begin at `first`. Returns the notice that follows them. */
+static const struct notice *
+put_group(struct composer *c, const struct notice *first)
+{
+    struct bytes *body = &c->t->body;
+    const struct notice *end = first;
+    uint64_t size = 0;
+    for (; end != NULL && is_same_kind(first, end); end = next_pending(c, end))
+        size++;
+    const struct notice *n = first;
+    for (uint64_t i = 0; i < size && i <= NAMES_MAX; i++, n = next_pending(c, n)) {
+        struct wording w;
+        wording_init(&w, n);
+        if (c->count + i == 0)
+            put_title(&c->t->subject, n, &w);
+        c->name = c->count + i == 0 || slice_equal(c->name, w.name) ? w.name : slice_of(NULL, 0);
+        if (i == 1 && size > DETAILED_MAX)
+            bytes_printf(body, "%" PRIu64 " more of this kind:\n", size - 1);
+        put_title(body, n, &w);
+        bytes_put_u8(body, '\n');
+        if (i == 0 || size <= DETAILED_MAX)
+            bytes_printf(body, "%.*s\n", SLICE_ARGS(slice_of_bytes(&w.text)));
+        wording_fini(&w);
+    }
+    if (size > NAMES_MAX + 1)
+        bytes_printf(body, "and %" PRIu64 " others\n", size - NAMES_MAX - 1);
+    if (size > DETAILED_MAX)
+        bytes_put_u8(body, '\n');
+    c->count += size;
+    return end;
+}
+
+static void
+put_link(struct bytes *out, const char *console_url, struct slice name)
+{
+    size_t size = strlen(console_url);
+    if (size == 0)
+        return;
+    printable_put_inline(out, slice_of(console_url, size - (console_url[size - 1] == '/')));
+    bytes_put_u8(out, '/');
+    if (name.size > 0)
+        bytes_put_text(out, name_is_topic(name) ? "#/topic/" : "#/queue/");
+    name = name_plain(name);
+    for (size_t i = 0; i < name.size; i++)
+        bytes_printf(out, name_allows_byte(name.data[i]) ? "%c" : "%%%02X", name.data[i]);
+}
+
+void
+notice_text_init(struct notice_text *t,
+                 const struct notices *s,
+                 const char *cluster,
+                 const char *console_url)
+{
+    struct composer c = {.t = t, .s = s};
+    *t = (struct notice_text){.subject = {0}};
+    bytes_put_text(&t->subject, cluster[0] != '\0' ? "[Holdfast " : "[Holdfast");
+    printable_put_inline(&t->subject, slice_from_text(cluster));
+    bytes_put_text(&t->subject, "] ");
+    for (int pass = 0; pass < 2; pass++, c.wants_ended = true)
+        for (const struct notice *n = next_pending(&c, NULL); n != NULL;)
+            n = put_group(&c, n);
+    if (c.count == 0)
+        bytes_printf(&t->subject, "%" PRIu64 " further notifications", s->omitted);
+    else if (c.count + s->omitted > 1)
+        bytes_printf(&t->subject, " (and %" PRIu64 " more)", c.count + s->omitted - 1);
+    if (s->omitted > 0)
+        bytes_printf(&t->body, "'holdfastctl notifications' shows %" PRIu64 " further ones.\n\n",
+                     s->omitted);
+    if (s->unlisted > 0)
+        bytes_printf(&t->body, "The cluster has %" PRIu64 " more problem%s than it can list.\n\n",
+                     s->unlisted, plural(s->unlisted));
+    put_link(&t->link, console_url, c.name);
+}
+
+void
+notice_text_fini(struct notice_text *t)
+{
+    bytes_fini(&t->subject);
+    bytes_fini(&t->body);
+    bytes_fini(&t->link);
+}
+
+void
+notice_text_put_mail(const struct notice_text *t, struct bytes *out)
+{
+    bytes_put_slice(out, slice_of_bytes(&t->body));
+    if (t->link.size > 0)
+        bytes_printf(out, "Console: %.*s\n", SLICE_ARGS(slice_of_bytes(&t->link)));
+}
+
+/* --- Webhooks --- */
+
+/* Appends text for a code block, in which Slack and Mattermost apply no formatting. Similar
+ * characters replace those that could end the block, or begin a mention, a link or an entity. */
+static void
+put_inert(struct bytes *out, struct slice text)
+{
+    static const char special[] = "`<>@&";
+    static const char *const similar[] = {"'", "\u2039", "\u203a", "\uff20", "\uff06"};
+    for (size_t i = 0; i < text.size; i++) {
+        const char *at = memchr(special, text.data[i], strlen(special));
+        if (at != NULL)
+            bytes_put_text(out, similar[at - special]);
+        else
+            bytes_put_u8(out, text.data[i]);
+    }
+}
+
+static void
+put_chat_text(const struct notice_text *t, const char *cluster, struct json_writer *w)
+{
+    struct bytes inert = {0};
+    struct bytes text = {0};
+    bytes_put_text(&inert, "Holdfast ");
+    printable_put_inline(&text, slice_from_text(cluster));
+    put_inert(&inert, slice_of_bytes(&text));
+    bytes_put_u8(&inert, '\n');
+    put_inert(&inert, slice_of_bytes(&t->body));
+    struct slice shown = utf8_prefix(slice_of(inert.data, inert.size - 1), CHAT_BYTES);
+    bytes_clear(&text);
+    bytes_printf(&text, "```\n%.*s%s```\n%.*s", SLICE_ARGS(shown),
+                 shown.size + 1 < inert.size ? "...\nThe console shows the rest.\n" : "",
+                 SLICE_ARGS(slice_of_bytes(&t->link)));
+    json_put_text(w, "text", slice_of_bytes(&text));
+    bytes_fini(&inert);
+    bytes_fini(&text);
+}
+
+/* Writes the object of a notice, with one further member. */
+static void
+put_event(struct json_writer *w, const struct notice *n)
+{
+    json_object_begin(w, NULL);
+    if (n->rank == RANK_EVENT)
+        json_put_u64(w, "count", n->count);
+    else
+        json_put_string(w, "action", n->has_ended ? "problem.end" : "problem.start");
+    bytes_put_u8(w->out, ',');
+    bytes_put(w->out, n->fields.data + 1, n->fields.size - 2);
+    json_object_end(w);
+}
+
+void
+notice_text_put_webhook(const struct notice_text *t,
+                        const struct notices *s,
+                        const char *cluster,
+                        struct bytes *out)
+{
+    struct json_writer w;
+    uint64_t count = 0;
+    json_write_begin(&w, out);
+    json_object_begin(&w, NULL);
+    put_chat_text(t, cluster, &w);
+    json_put_string(&w, "cluster", cluster);
+    json_put_text(&w, "console", slice_of_bytes(&t->link));
+    json_array_begin(&w, "events");
+    for (const struct notice *n = NULL; (n = notices_next(s, n)) != NULL;)
+        if (n->is_pending && count++ < WEBHOOK_EVENTS)
+            put_event(&w, n);
+    json_array_end(&w);
+    json_put_u64(&w, "event_count", count + s->omitted);
+    json_object_end(&w);
+}

@@ -1,0 +1,179 @@
+/* Parses the file of --config, and checks the variables. */
+#include "ctl/commands/notify/notify_config.h"
+
+#include "base/file.h"
+#include "ctl/cli/exit.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define FILE_MAX_BYTES 65536
+#define BLANKS         " \t\r"
+
+/* Returns a different bit for each variable that the file may set, and 0 for any other name. */
+static unsigned
+bit_of(const char *name)
+{
+    static const char *const names[] = {
+        "HOLDFAST_ADMIN_URL",     "HOLDFAST_ACCESS_KEY",  "HOLDFAST_CA",
+        "HOLDFAST_HOST",          "HOLDFAST_SMTP_URL",    "HOLDFAST_SMTP_USER",
+        "HOLDFAST_SMTP_PASSWORD", "HOLDFAST_MAIL_FROM",   "HOLDFAST_MAIL_TO",
+        "HOLDFAST_WEBHOOK_URL",   "HOLDFAST_CONSOLE_URL", "HOLDFAST_NOTIFY_CA",
+        "HOLDFAST_NOTIFY_SEND",   "https_proxy",          "no_proxy",
+    };
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+        if (strcmp(name, names[i]) == 0)
+            return 1u << i;
+    return 0;
+}
+
+static char *
+trim(char *text)
+{
+    text += strspn(text, BLANKS);
+    for (size_t size = strlen(text); size > 0 && strchr(BLANKS, text[size - 1]) != NULL;)
+        text[--size] = '\0';
+    return text;
+}
+
+/* Sets the variable of a line NAME=VALUE, and adds its bit to *seen. */
+static enum ctl_exit
+load_line(const struct options *o, unsigned number, char *line, unsigned *seen)
+{
+    line = trim(line);
+    if (line[0] == '\0' || line[0] == '#')
+        return CTL_DONE;
+    const char *name = trim(strsep(&line, "="));
+    /* Any other text could be a part of a secret. */
+    bool is_name = bit_of(name) != 0 || slice_begins_with(slice_from_text(name), "HOLDFAST_");
+    if (line == NULL || !is_name)
+        return ctl_fail(o, CTL_USAGE,
+                        "%s:%u: the line must be HOLDFAST_NAME=VALUE, or begin with #", o->config,
+                        number);
+    if (bit_of(name) == 0 || (*seen & bit_of(name)) != 0)
+        return ctl_fail(o, CTL_USAGE, "%s:%u: %.*s %s", o->config, number, (int)strcspn(name, " :"),
+                        name,
+                        bit_of(name) == 0 ? "is not a setting of notify: see holdfastctl(8)"
+                                          : "is set twice: separate several values with commas");
+    *seen |= bit_of(name);
+    char *value = trim(line);
+    size_t size = strlen(value);
+    if (size >= 2 && (value[0] == '\'' || value[0] == '"') && value[size - 1] == value[0]) {
+        value[size - 1] = '\0';
+        value++;
+    }
+    return setenv(name, value, 1) == 0 ? CTL_DONE : ctl_fail_file(o, o->config);
+}
+
+enum ctl_exit
+notify_config_load(const struct options *o)
+{
+    struct bytes text = {.is_secret = true};
+    enum ctl_exit code = CTL_DONE;
+    enum status st = file_read(o->config, FILE_MAX_BYTES, &text);
+    if (st == ST_RANGE)
+        code = ctl_fail(o, CTL_USAGE, "%s: the file exceeds %d bytes", o->config, FILE_MAX_BYTES);
+    else if (st != ST_OK)
+        code = ctl_fail(o, CTL_USAGE, "--config: %s: %s", o->config, strerror(errno));
+    bytes_put_u8(&text, '\0');
+    unsigned seen = 0;
+    char *rest = (char *)text.data;
+    for (unsigned number = 1; code == CTL_DONE && rest != NULL; number++)
+        code = load_line(o, number, strsep(&rest, "\n"), &seen);
+    bytes_fini(&text);
+    return code;
+}
+
+static const char *
+variable(const char *name)
+{
+    const char *value = getenv(name);
+    return value != NULL && value[0] != '\0' ? value : NULL;
+}
+
+/* Returns the categories that a list names, or 0 if it is invalid. */
+static unsigned
+parse_categories(const char *list)
+{
+    /* The words are in the order of their bits. */
+    static const char *const words[] = {"critical", "dead-letters", "losses",
+                                        "tasks",    "failovers",    "warnings"};
+    unsigned all = 0;
+    for (size_t size; *(list += strspn(list, ", ")) != '\0'; list += size) {
+        unsigned bits = 0;
+        size = strcspn(list, ", ");
+        for (unsigned i = 0; i < sizeof words / sizeof words[0]; i++)
+            if (slice_equal_text(slice_of(list, size), words[i]) ||
+                slice_equal_text(slice_of(list, size), "all"))
+                bits |= 1u << i;
+        if (bits == 0)
+            return 0;
+        all |= bits;
+    }
+    return all;
+}
+
+/* Returns what is wrong with the mail settings, or NULL. */
+static const char *
+check_mail(const struct outgoing *mail)
+{
+    if (mail->url == NULL)
+        return mail->to != NULL ? "HOLDFAST_MAIL_TO also needs HOLDFAST_SMTP_URL" : NULL;
+    if (!outgoing_is_smtp_url(mail->url))
+        return "HOLDFAST_SMTP_URL must be smtp://HOST:PORT for STARTTLS or smtps://HOST:PORT for "
+               "TLS. A login belongs in HOLDFAST_SMTP_USER and HOLDFAST_SMTP_PASSWORD";
+    if ((mail->user == NULL) != (mail->password == NULL))
+        return "a login needs both HOLDFAST_SMTP_USER and HOLDFAST_SMTP_PASSWORD";
+    if (mail->from == NULL || outgoing_count_addresses(mail->from) != 1 ||
+        strpbrk(mail->from, ", ") != NULL)
+        return "HOLDFAST_MAIL_FROM must be one plain address, such as holdfast@example.net";
+    if (mail->to == NULL || outgoing_count_addresses(mail->to) == 0)
+        return "HOLDFAST_MAIL_TO must be plain addresses, such as ann@example.net,bob@example.net";
+    return NULL;
+}
+
+static const char *
+check(const struct notify_config *c)
+{
+    const char *wrong = check_mail(&c->mail);
+    if (wrong != NULL)
+        return wrong;
+    if (c->mail.url == NULL && c->webhook.url == NULL)
+        return "there is no destination: set HOLDFAST_SMTP_URL or HOLDFAST_WEBHOOK_URL, in the "
+               "environment or in the file of --config";
+    if (c->webhook.url != NULL && !outgoing_is_webhook_url(c->webhook.url))
+        return "HOLDFAST_WEBHOOK_URL must be an https or http URL";
+    if (c->console_url != NULL && !outgoing_is_webhook_url(c->console_url))
+        return "HOLDFAST_CONSOLE_URL must be an https or http URL";
+    if (c->categories == 0)
+        return "--send and HOLDFAST_NOTIFY_SEND take a list of critical, dead-letters, losses, "
+               "tasks, failovers, warnings and all";
+    return NULL;
+}
+
+enum ctl_exit
+notify_config_get(const struct options *o, struct notify_config *ret)
+{
+    const char *ca = variable("HOLDFAST_NOTIFY_CA");
+    const char *send = o->send != NULL ? o->send : variable("HOLDFAST_NOTIFY_SEND");
+    *ret = (struct notify_config){
+        .mail = {.url = variable("HOLDFAST_SMTP_URL"),
+                 .ca = ca,
+                 .user = variable("HOLDFAST_SMTP_USER"),
+                 .password = variable("HOLDFAST_SMTP_PASSWORD"),
+                 .from = variable("HOLDFAST_MAIL_FROM"),
+                 .to = variable("HOLDFAST_MAIL_TO")},
+        .webhook = {.url = variable("HOLDFAST_WEBHOOK_URL"), .ca = ca},
+        .console_url = variable("HOLDFAST_CONSOLE_URL"),
+        .send = send != NULL ? send : "critical,dead-letters,losses,tasks,failovers",
+    };
+    ret->categories = parse_categories(ret->send);
+    const char *wrong = check(ret);
+    if (wrong != NULL)
+        return ctl_fail(o, CTL_USAGE, "%s", wrong);
+    if (ca != NULL && access(ca, R_OK) != 0)
+        return ctl_fail(o, CTL_USAGE, "HOLDFAST_NOTIFY_CA: %s: %s", ca, strerror(errno));
+    return CTL_DONE;
+}

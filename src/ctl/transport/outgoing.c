@@ -1,0 +1,342 @@
+/* Formats a mail, and runs one libcurl transfer for each mail or post. */
+#include "ctl/transport/outgoing.h"
+
+#include "base/minmax.h"
+#include "base/now.h"
+#include "base/text/printable.h"
+#include "base/text/text.h"
+#include "ctl/transport/https.h"
+
+#include <assert.h>
+#include <curl/curl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#define TIMEOUT_SECS  30L
+#define ADDRESS_BYTES 254
+#define SUBJECT_BYTES 200
+#define LINE_COLUMNS  76 /* The limit of quoted-printable text (RFC 2045). */
+#define SEPARATORS    ", "
+
+struct transfer {
+    CURL *curl;
+    struct slice unsent;
+    char rejection[256]; /* The mail server's last negative reply, or empty. */
+    char details[CURL_ERROR_SIZE];
+};
+
+/* Sets an option. That fails only if memory runs out, which is fatal as in mem_alloc(). */
+#define SET(t, option, value)                                                                      \
+    do {                                                                                           \
+        CURLcode set_result = curl_easy_setopt((t)->curl, option, value);                          \
+        assert(set_result == CURLE_OK);                                                            \
+    } while (0)
+
+/* --- URLs and addresses --- */
+
+struct url_facts {
+    bool is_valid;
+    bool is_loopback;
+};
+
+static struct url_facts
+examine_url(const char *url)
+{
+    CURLU *parsed = curl_url();
+    char *host = NULL;
+    struct url_facts facts = {.is_valid = false};
+    if (curl_url_set(parsed, CURLUPART_URL, url, 0) == CURLUE_OK &&
+        curl_url_get(parsed, CURLUPART_HOST, &host, 0) == CURLUE_OK)
+        facts = (struct url_facts){true, https_is_loopback(host) || strcmp(host, "[::1]") == 0};
+    curl_free(host);
+    curl_url_cleanup(parsed);
+    return facts;
+}
+
+static bool
+has_scheme(const char *url, const char *plain)
+{
+    struct slice rest = slice_from_text(url);
+    return slice_skip_prefix(&rest, plain) &&
+           (slice_begins_with(rest, "://") || slice_begins_with(rest, "s://"));
+}
+
+bool
+outgoing_is_smtp_url(const char *url)
+{
+    return has_scheme(url, "smtp") && strchr(url, '@') == NULL && examine_url(url).is_valid;
+}
+
+bool
+outgoing_is_webhook_url(const char *url)
+{
+    return has_scheme(url, "http") && examine_url(url).is_valid;
+}
+
+/* Stores the next word of a list and advances *at. Returns false at the end. */
+static bool
+next_address(const char **at, struct slice *ret_address)
+{
+    *at += strspn(*at, SEPARATORS);
+    *ret_address = slice_of(*at, strcspn(*at, SEPARATORS));
+    *at += ret_address->size;
+    return ret_address->size > 0;
+}
+
+static bool
+is_address(struct slice s)
+{
+    size_t signs = 0;
+    for (size_t i = 0; i < s.size; i++) {
+        if (!ascii_is_alnum(s.data[i]) && strchr("@.!#$%&'*+-/=?^_`{|}~", s.data[i]) == NULL)
+            return false;
+        signs += s.data[i] == '@';
+    }
+    return signs == 1 && s.size <= ADDRESS_BYTES && s.data[0] != '@' && s.data[s.size - 1] != '@';
+}
+
+size_t
+outgoing_count_addresses(const char *list)
+{
+    size_t count = 0;
+    for (struct slice address; next_address(&list, &address); count++)
+        if (!is_address(address))
+            return 0;
+    return count;
+}
+
+/* --- Transfers --- */
+
+static size_t
+discard_cb(char *data, size_t size, size_t count, void *context)
+{
+    (void)data, (void)context;
+    return size * count;
+}
+
+static void
+transfer_init(struct transfer *t, const struct outgoing *to)
+{
+    *t = (struct transfer){.curl = curl_easy_init()};
+    assert(t->curl != NULL);
+    SET(t, CURLOPT_URL, to->url);
+    if (examine_url(to->url).is_loopback)
+        SET(t, CURLOPT_PROXY, "");
+    if (to->ca != NULL || getenv("SSL_CERT_FILE") != NULL)
+        SET(t, CURLOPT_CAINFO, to->ca != NULL ? to->ca : getenv("SSL_CERT_FILE"));
+    if (to->ca != NULL || getenv("SSL_CERT_DIR") != NULL)
+        SET(t, CURLOPT_CAPATH, to->ca != NULL ? NULL : getenv("SSL_CERT_DIR"));
+    SET(t, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
+    SET(t, CURLOPT_TIMEOUT, TIMEOUT_SECS);
+    SET(t, CURLOPT_WRITEFUNCTION, discard_cb);
+    SET(t, CURLOPT_ERRORBUFFER, t->details);
+    SET(t, CURLOPT_NOSIGNAL, 1L);
+}
+
+/* Explains a failure that mail and webhooks share. libcurl's details can quote a URL, so they are
+ * shown only for a certificate. */
+static void
+explain(const struct transfer *t, CURLcode result, struct bytes *error)
+{
+    long os_error = 0;
+    (void)curl_easy_getinfo(t->curl, CURLINFO_OS_ERRNO, &os_error);
+    if (result == CURLE_PEER_FAILED_VERIFICATION)
+        bytes_printf(error,
+                     "the server's certificate is not valid (%s): check the host name, or set "
+                     "HOLDFAST_NOTIFY_CA to the file of a private CA",
+                     t->details);
+    else if (result == CURLE_SSL_CACERT_BADFILE)
+        bytes_put_text(error, "cannot load the trusted CAs: check HOLDFAST_NOTIFY_CA");
+    else if (result == CURLE_COULDNT_CONNECT && os_error != 0)
+        bytes_printf(error, "%s: check the host, the port and any firewall",
+                     strerror((int)os_error));
+    else if (result == CURLE_SSL_CONNECT_ERROR)
+        bytes_put_text(error, "the TLS handshake failed: check that this port uses TLS");
+    else if (result == CURLE_OPERATION_TIMEDOUT)
+        bytes_printf(error, "no reply within %ld seconds: check the port and any firewall",
+                     TIMEOUT_SECS);
+    else
+        bytes_put_text(error, curl_easy_strerror(result));
+}
+
+bool
+outgoing_post(const struct outgoing *to, struct slice json, struct bytes *error)
+{
+    struct transfer t;
+    struct curl_slist *headers = curl_slist_append(NULL, "Content-Type: application/json");
+    long status = 0;
+    transfer_init(&t, to);
+    SET(&t, CURLOPT_HTTPHEADER, curl_slist_append(headers, "Expect:"));
+    SET(&t, CURLOPT_USERAGENT, "holdfastctl");
+    SET(&t, CURLOPT_POSTFIELDS, json.data);
+    SET(&t, CURLOPT_POSTFIELDSIZE, (long)json.size);
+    CURLcode result = curl_easy_perform(t.curl);
+    (void)curl_easy_getinfo(t.curl, CURLINFO_RESPONSE_CODE, &status);
+    if (status == 0)
+        explain(&t, result, error);
+    else if (status / 100 != 2)
+        bytes_printf(error, "the server replied with HTTP status %ld%s", status,
+                     status < 500 && status != 429 ? ": check HOLDFAST_WEBHOOK_URL" : "");
+    curl_easy_cleanup(t.curl);
+    curl_slist_free_all(headers);
+    return status / 100 == 2;
+}
+
+/* --- Mail --- */
+
+static void
+put_quoted_printable(struct bytes *out, struct slice text)
+{
+    size_t column = 0;
+    for (size_t i = 0; i < text.size; i++) {
+        uint8_t c = text.data[i];
+        bool ends_line = i + 1 == text.size || text.data[i + 1] == '\n';
+        bool is_literal = c == ' ' ? !ends_line : c > ' ' && c <= '~' && c != '=';
+        size_t size = is_literal ? 1 : 3;
+        if (c == '\n' || column + size >= LINE_COLUMNS) {
+            bytes_put_text(out, c == '\n' ? "\r\n" : "=\r\n");
+            column = 0;
+        }
+        if (c == '\n')
+            continue;
+        bytes_printf(out, is_literal ? "%c" : "=%02X", c);
+        column += size;
+    }
+}
+
+/* Replaces each character outside printable ASCII, so that the subject needs no encoding. */
+static void
+put_subject(struct bytes *out, struct slice subject)
+{
+    bytes_put_text(out, "Subject: ");
+    for (size_t i = 0; i < subject.size && i < SUBJECT_BYTES; i++) {
+        uint8_t c = subject.data[i];
+        if ((c & 0xc0) != 0x80)
+            bytes_put_u8(out, c >= ' ' && c <= '~' ? c : '?');
+    }
+    bytes_put_text(out, "\r\n");
+}
+
+static void
+put_mail(struct bytes *out, const struct outgoing *to, struct slice subject, struct slice body)
+{
+    const time_t now = time(NULL);
+    const char *prefix = "To:";
+    struct tm utc;
+    char date[40] = "";
+    struct slice address;
+    (void)strftime(date, sizeof date, "%a, %d %b %Y %H:%M:%S +0000", gmtime_r(&now, &utc));
+    bytes_printf(out, "Date: %s\r\nFrom: Holdfast <%s>\r\n", date, to->from);
+    for (const char *at = to->to; next_address(&at, &address); prefix = ",\r\n")
+        bytes_printf(out, "%s %.*s", prefix, (int)address.size, (const char *)address.data);
+    bytes_printf(out, "\r\nMessage-ID: <%lld.%" PRIu64 ".%ld%s>\r\n", (long long)now,
+                 now_monotonic_us(), (long)getpid(), strchr(to->from, '@'));
+    put_subject(out, subject);
+    bytes_put_text(out, "Auto-Submitted: auto-generated\r\n"
+                        "MIME-Version: 1.0\r\n"
+                        "Content-Type: text/plain; charset=utf-8\r\n"
+                        "Content-Transfer-Encoding: quoted-printable\r\n\r\n");
+    put_quoted_printable(out, body);
+}
+
+static size_t
+upload_cb(char *buffer, size_t size, size_t count, void *context)
+{
+    struct transfer *t = context;
+    size_t part = min_u64(size * count, t->unsent.size);
+    memcpy(buffer, t->unsent.data, part);
+    t->unsent = slice_after(t->unsent, part);
+    return part;
+}
+
+static size_t
+reply_cb(char *line, size_t size, size_t count, void *context)
+{
+    struct transfer *t = context;
+    if (size * count > 0 && (line[0] == '4' || line[0] == '5')) {
+        (void)snprintf(t->rejection, sizeof t->rejection, "%.*s", (int)(size * count), line);
+        t->rejection[strcspn(t->rejection, "\r\n")] = '\0';
+    }
+    return size * count;
+}
+
+static void
+explain_mail(const struct transfer *t, CURLcode result, struct bytes *error)
+{
+    /* The text of a reply to the login could repeat the password. */
+    if (result == CURLE_LOGIN_DENIED) {
+        bytes_printf(error,
+                     "the server did not accept the login (%.3s): check HOLDFAST_SMTP_USER and "
+                     "HOLDFAST_SMTP_PASSWORD",
+                     t->rejection[0] != '\0' ? t->rejection : "---");
+    } else if (result == CURLE_USE_SSL_FAILED) {
+        bytes_put_text(error, "the server does not offer STARTTLS, which is required: use its "
+                              "submission port, usually 587, or smtps:// with port 465");
+    } else if (t->rejection[0] != '\0') {
+        bytes_put_text(error, result == CURLE_OK ? "the server rejected a recipient: "
+                                                 : "the server replied: ");
+        printable_put_inline(error, slice_from_text(t->rejection));
+    } else if (result != CURLE_OK) {
+        explain(t, result, error);
+        if (result == CURLE_SSL_CONNECT_ERROR || result == CURLE_OPERATION_TIMEDOUT)
+            bytes_put_text(error, ". Port 465 needs smtps://, and ports 587 and 25 need smtp://");
+    }
+}
+
+static struct curl_slist *
+list_recipients(const char *list)
+{
+    struct curl_slist *recipients = NULL;
+    char text[ADDRESS_BYTES + 1];
+    for (struct slice address; next_address(&list, &address);) {
+        (void)snprintf(text, sizeof text, "%.*s", (int)address.size, (const char *)address.data);
+        recipients = curl_slist_append(recipients, text);
+    }
+    return recipients;
+}
+
+bool
+outgoing_mail(const struct outgoing *to,
+              struct slice subject,
+              struct slice body,
+              struct bytes *error)
+{
+    struct transfer t;
+    struct bytes mail = {0};
+    struct curl_slist *recipients = list_recipients(to->to);
+    transfer_init(&t, to);
+    put_mail(&mail, to, subject, body);
+    t.unsent = slice_of(mail.data, mail.size);
+    bool is_plain = to->user == NULL && examine_url(to->url).is_loopback;
+    if (!is_plain)
+        SET(&t, CURLOPT_USE_SSL, (long)CURLUSESSL_ALL);
+    SET(&t, CURLOPT_USERNAME, to->user);
+    SET(&t, CURLOPT_PASSWORD, to->password);
+    SET(&t, CURLOPT_MAIL_FROM, to->from);
+    SET(&t, CURLOPT_MAIL_RCPT, recipients);
+    /* One closed mailbox must not silence the others. Older headers have only this spelling. */
+    SET(&t, CURLOPT_MAIL_RCPT_ALLLOWFAILS, 1L);
+    SET(&t, CURLOPT_UPLOAD, 1L);
+    SET(&t, CURLOPT_READFUNCTION, upload_cb);
+    SET(&t, CURLOPT_READDATA, (void *)&t);
+    SET(&t, CURLOPT_HEADERFUNCTION, reply_cb);
+    SET(&t, CURLOPT_HEADERDATA, (void *)&t);
+    CURLcode result = curl_easy_perform(t.curl);
+    if (is_plain && result != CURLE_OK && strncmp(t.rejection, "530", 3) == 0) {
+        /* The local server demands STARTTLS. */
+        t.rejection[0] = '\0';
+        t.unsent = slice_of(mail.data, mail.size);
+        SET(&t, CURLOPT_USE_SSL, (long)CURLUSESSL_ALL);
+        SET(&t, CURLOPT_FRESH_CONNECT, 1L);
+        result = curl_easy_perform(t.curl);
+    }
+    explain_mail(&t, result, error);
+    curl_easy_cleanup(t.curl);
+    curl_slist_free_all(recipients);
+    bytes_fini(&mail);
+    return result == CURLE_OK;
+}

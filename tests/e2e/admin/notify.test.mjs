@@ -1,0 +1,355 @@
+// Tests holdfastctl notify against aiosmtpd and an HTTP receiver. tests/unit/ctl/test_notices.c tests its timing.
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { after, afterEach, before, describe, test } from "node:test";
+import { closeAll, connect, get, openChannel, publish } from "../amqp091/support.mjs";
+import { environment, EXIT, home, program } from "../lib/ctl.mjs";
+import { Cluster, printed, root, until } from "../lib/harness.mjs";
+
+const PASSWORD = "pass #word 'x'";
+const HOOK = "/hooks/secret-path";
+const WAIT_MS = 120000;
+let cluster, key;
+const cleanups = [];
+const ctl = (...args) => cluster.ctl(cluster.leader(), ...args);
+const path = (name) => join(cluster.dir, name);
+const createKey = (id, allow) => `${id}:${ctl("key", "create", id, "--allow", allow).secret}`;
+
+afterEach(async () => {
+  await closeAll();
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+});
+
+function start(command, args, options) {
+  const child = spawn(command, args, options);
+  const closed = once(child, "close");
+  child.log = "";
+  for (const stream of [child.stdout, child.stderr]) stream.on("data", (data) => (child.log += data));
+  child.stop = (signal = "SIGTERM") => (child.kill(signal), closed);
+  child.status = closed.then(([status]) => status);
+  cleanups.push(() => child.stop("SIGKILL"));
+  return child;
+}
+
+/** Returns a list of messages. Its take() waits for one that matches, and removes it and all earlier ones. */
+function inbox() {
+  const all = [];
+  const take = (pattern) =>
+    until(() => {
+      const index = all.findIndex(({ text }) => pattern.test(text));
+      assert.ok(index >= 0, `no message matches ${pattern}: ${JSON.stringify(all)}`);
+      return { ...all[index], earlier: all.splice(0, index + 1).slice(0, -1) };
+    }, WAIT_MS);
+  return { all, take };
+}
+
+async function mailServer(mode = "starttls") {
+  const outage = join(mkdtempSync(join(home, "smtp-")), "outage");
+  const script = join(root, "tests/e2e/admin/smtp_server.py");
+  const child = start("/usr/bin/python3", [script, mode, path("server.pem"), path("server.key"), PASSWORD, outage]);
+  const lines = createInterface(child.stdout);
+  const [port] = await Promise.race([once(lines, "line"), child.status.then(() => assert.fail(child.log))]);
+  const box = inbox();
+  lines.on("line", (line) => box.all.push(JSON.parse(line)));
+  const env = {
+    HOLDFAST_SMTP_URL: `${mode === "tls" ? "smtps" : "smtp"}://localhost:${port}`,
+    HOLDFAST_SMTP_USER: "mailer",
+    HOLDFAST_SMTP_PASSWORD: PASSWORD,
+    HOLDFAST_MAIL_FROM: "holdfast@example.net",
+    HOLDFAST_MAIL_TO: "ann@example.net, bob@example.net",
+    HOLDFAST_NOTIFY_CA: cluster.info.ca,
+  };
+  return { ...box, env, outage };
+}
+
+async function webhook() {
+  const hook = { ...inbox(), status: 200 };
+  const server = createServer(async (request, response) => {
+    const body = Buffer.concat(await request.toArray());
+    if (hook.status === 200 && request.url === HOOK) hook.all.push(JSON.parse(body));
+    response.writeHead(hook.status).end(request.url);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  cleanups.push(() => server.close());
+  hook.env = { HOLDFAST_WEBHOOK_URL: `http://127.0.0.1:${server.address().port}${HOOK}` };
+  return hook;
+}
+
+function run(args, env) {
+  const access = {
+    HOLDFAST_ADMIN_URL: cluster.info.nodes.map(({ admin }) => admin).join(),
+    HOLDFAST_CA: cluster.info.ca,
+    HOLDFAST_ACCESS_KEY: key,
+  };
+  return start(program, ["notify", ...args], { env: environment({ ...access, ...env }) });
+}
+
+/** Starts the command, and waits for its first poll. Its restart() starts it again with the same directory. */
+async function watch(env, args = ["--grace", "2"], dir = mkdtempSync(join(home, "notify-"))) {
+  const child = run(["--dir", dir, ...args], env);
+  await until(() => /watching the cluster|will keep trying/.test(child.log), WAIT_MS);
+  return Object.assign(child, { dir, restart: () => watch(env, args, dir) });
+}
+
+/** Creates a queue with one dead letter. */
+function deadLetter(queue, reason = "no such customer") {
+  const node = cluster.info.nodes[cluster.leader() - 1];
+  const client = ["--url", node.admin, "--ca", cluster.info.ca, "--key-file", path("access-key.json")];
+  ctl("queue", "declare", queue);
+  printed("pub", queue, "the-secret-body", ...client);
+  printed("sub", queue, "--count", "1", "--reject", reason, ...client);
+}
+
+function withCluster(options) {
+  before(async () => {
+    cluster = await Cluster.up({ ...options, set: { "cluster-name": "shop" } });
+    key = createKey("notify", "*:monitor");
+  });
+  after(() => cluster?.down());
+}
+
+describe("one node", () => {
+  withCluster({ nodes: 1 });
+
+  test("--test sends a mail with STARTTLS, with TLS, and to a local server without a login", async () => {
+    for (const mode of ["starttls", "tls", "plain", "relay"]) {
+      const mail = await mailServer(mode);
+      const login = ["plain", "relay"].includes(mode) && { HOLDFAST_SMTP_USER: "", HOLDFAST_SMTP_PASSWORD: "" };
+      const lines = Object.entries({ ...mail.env, ...login }).map(([name, value]) => `${name} = "${value}"\r\n`);
+      writeFileSync(path("notify.conf"), readFileSync(join(root, "deploy/notify.conf")) + lines.join(""));
+      const child = run(["--test", "--config", path("notify.conf")]);
+      assert.equal(await child.status, 0, child.log);
+      const { headers, recipients, text } = await mail.take(/Messages reach you/);
+      assert.equal(headers.Subject, "[Holdfast shop] Cluster: test message");
+      assert.deepEqual(recipients, ["ann@example.net", "bob@example.net"]);
+      assert.ok(text.endsWith(`Console: ${cluster.info.nodes[0].admin}/\n`), text);
+    }
+  });
+
+  test("--test explains a failure, and shows no secret", async () => {
+    const [mail, plain, hook] = [await mailServer(), await mailServer("plain"), await webhook()];
+    hook.status = 404;
+    writeFileSync(path("typo.conf"), `\nHOLDFAST_SMTP_PASWORD=${PASSWORD}\n`);
+    writeFileSync(path("twice.conf"), "HOLDFAST_MAIL_TO=a@b\n".repeat(2));
+    for (const [env, status, explanation, ...args] of [
+      [{ ...mail.env, HOLDFAST_SMTP_USER: "other" }, EXIT.failed, /did not accept the login \(535\)/],
+      [{ ...mail.env, HOLDFAST_NOTIFY_CA: "" }, EXIT.failed, /certificate is not valid.*HOLDFAST_NOTIFY_CA/],
+      [plain.env, EXIT.failed, /does not offer STARTTLS/],
+      [{ ...mail.env, HOLDFAST_SMTP_URL: "smtp://127.0.0.1:1" }, EXIT.failed, /Connection refused/],
+      [{ ...mail.env, HOLDFAST_MAIL_TO: "gone@example.net" }, EXIT.failed, /550 No such mailbox/],
+      [{ ...mail.env, HOLDFAST_SMTP_URL: `smtp://me:${PASSWORD}@localhost` }, EXIT.usage, /A login belongs in/],
+      [{ ...mail.env, HOLDFAST_MAIL_TO: "a@b\r\nBcc:c" }, EXIT.usage, /plain addresses/],
+      [hook.env, EXIT.failed, /HTTP status 404/],
+      [{ HOLDFAST_WEBHOOK_URL: cluster.info.nodes[0].admin + HOOK }, EXIT.failed, /certificate is not valid/],
+      [{ ...hook.env, HOLDFAST_ACCESS_KEY: createKey("blind", "*:publish") }, EXIT.denied, /permission monitor/],
+      [hook.env, EXIT.usage, /take a list of critical/, "--send", "deadletters"],
+      [{}, EXIT.usage, /no destination/],
+      [{ ...hook.env, HOLDFAST_ADMIN_URL: "http://localhost:1" }, EXIT.usage, /HOLDFAST_ADMIN_URL/],
+      [{}, EXIT.usage, /twice.conf:2: HOLDFAST_MAIL_TO is set twice/, "--config", path("twice.conf")],
+      [{}, EXIT.usage, /typo.conf:2: HOLDFAST_SMTP_PASWORD is not/, "--config", path("typo.conf")],
+    ]) {
+      const child = run(["--test", ...args], env);
+      assert.equal(await child.status, status, child.log);
+      assert.match(child.log, explanation);
+      assert.ok(!child.log.includes(PASSWORD) && !child.log.includes(HOOK), child.log);
+    }
+    assert.deepEqual([mail.all, plain.all], [[], []]);
+    const child = run(["--test"], { ...mail.env, HOLDFAST_MAIL_TO: "gone@example.net,ann@example.net" });
+    assert.equal(await child.status, EXIT.refused, child.log);
+    assert.deepEqual((await mail.take(/test message/)).recipients, ["ann@example.net"]);
+  });
+
+  test("a dead letter and a finished replay reach both destinations", async () => {
+    const [mail, hook] = [await mailServer(), await webhook()];
+    const { dir } = await watch({ ...mail.env, ...hook.env });
+    assert.equal(await run(["--dir", dir], hook.env).status, EXIT.exists);
+    deadLetter("orders");
+    const { headers, text } = await mail.take(/dead letter/);
+    assert.equal(headers.Subject, "[Holdfast shop] Queue orders: 1 new dead letter");
+    assert.match(text, /dlq groups --queue orders[^]*Console: https:.*\/#\/queue\/orders\n/);
+    const post = await hook.take(/Queue orders: 1 new dead letter/);
+    const [{ action, name, details }] = post.events;
+    assert.deepEqual([action, name, details], ["dlq.grown", "orders", { count: 1, total: 1 }]);
+    ctl("topic", "create", "news");
+    ctl("subscription", "create", "cms", "--topic", "news");
+    ctl("replay", "start", "cms", "--from", "now", "--no-wait");
+    await mail.take(/Queue cms: replay finished/);
+    assert.equal((await hook.take(/replay finished/)).events[0].details.state, "finished");
+  });
+
+  test("a failure reason injects nothing, and a body is never sent", async () => {
+    const [mail, hook] = [await mailServer(), await webhook()];
+    const env = { ...mail.env, ...hook.env, HOLDFAST_ACCESS_KEY: createKey("reader", "evil:inspect") };
+    await watch(env, ["--grace", "2", "--send", "warnings"]);
+    deadLetter("evil", "é\r\n.\r\nBcc: x@y ``` <!here> @all &lt;");
+    const { headers, text } = await mail.take(/WARNING Queue evil: dead letters/);
+    assert.match(text, /^1 dead letter: .é.*Bcc: x@y/m);
+    assert.equal(headers.Bcc, undefined);
+    const post = await hook.take(/Bcc/);
+    assert.match(post.text, /^```\n[^`<>@&]*```\nhttps:\S*$/);
+    assert.doesNotMatch(text + JSON.stringify(post), /the-secret-body|new dead letter/);
+  });
+
+  test("a key sees only its own queues", async () => {
+    const hook = await webhook();
+    await watch({ ...hook.env, HOLDFAST_ACCESS_KEY: createKey("team", "team.*:monitor") });
+    deadLetter("foreign");
+    deadLetter("team.jobs");
+    assert.doesNotMatch(JSON.stringify(await hook.take(/team\.jobs/)), /foreign/);
+  });
+
+  test("a deleted key is reported whatever is selected, also if the position cannot be saved", async () => {
+    const hook = await webhook();
+    const dir = mkdtempSync(join(home, "notify-"));
+    mkdirSync(join(dir, "webhook.json.new"));
+    const env = { ...hook.env, HOLDFAST_ACCESS_KEY: createKey("doomed", "*:monitor") };
+    const child = await watch(env, ["--grace", "1", "--send", "tasks"], dir);
+    assert.match(child.log, /cannot save the position/);
+    ctl("key", "delete", "doomed", "--yes");
+    await hook.take(/CRITICAL Cluster: access denied/);
+    await child.stop();
+  });
+
+  test("a restart neither loses nor repeats a message, and a corrupt position is reported", async () => {
+    const hook = await webhook();
+    const first = await watch(hook.env);
+    deadLetter("before");
+    await hook.take(/Queue before/);
+    assert.deepEqual(await first.stop(), [0, null]);
+    deadLetter("meanwhile");
+    const second = await first.restart();
+    assert.doesNotMatch(JSON.stringify(await hook.take(/Queue meanwhile/)), /Queue before/);
+    await second.stop();
+    writeFileSync(join(first.dir, "webhook.json"), '{"number":');
+    await first.restart();
+    await hook.take(/position of holdfastctl notify was unreadable/);
+  });
+
+  test("mail waits for its server, also across a crash, and the webhook does not wait for it", async () => {
+    const [mail, hook] = [await mailServer(), await webhook()];
+    writeFileSync(mail.outage, "");
+    const first = await watch({ ...mail.env, ...hook.env });
+    deadLetter("early");
+    await hook.take(/Queue early/);
+    await until(() => first.log.split("451 Try again later").length > 3, WAIT_MS);
+    await first.stop("SIGKILL");
+    const second = await first.restart();
+    deadLetter("late");
+    assert.doesNotMatch(JSON.stringify(await hook.take(/Queue late/)), /early/);
+    await until(() => second.log.includes("451"), WAIT_MS);
+    rmSync(mail.outage);
+    assert.deepEqual((await mail.take(/Queue early[^]*Queue late/)).earlier, []);
+  });
+
+  test("a thousand queues that fail behind an exchange give one summary", async () => {
+    const [mail, hook] = [await mailServer(), await webhook()];
+    const first = await watch({ ...mail.env, ...hook.env }, ["--grace", "2", "--send", "dead-letters"]);
+    await first.stop();
+    const admin = JSON.parse(readFileSync(path("access-key.json")));
+    const connection = await connect(cluster.info.nodes[0].amqp_login, { key: admin });
+    await (await openChannel(connection)).assertQueue("failed");
+    async function failFifty(_, group) {
+      const ch = await openChannel(connection);
+      for (let i = 0; i < 50; i++) {
+        const queue = `many-${group}-${i}`;
+        await ch.assertQueue(queue, { deadLetterExchange: "", deadLetterRoutingKey: "failed" });
+        await publish(ch, "", queue, "job");
+        ch.reject(await get(ch, queue, {}), false);
+      }
+    }
+    await Promise.all(Array.from({ length: 20 }, failFifty));
+    const socket = cluster.info.nodes[0].socket;
+    await until(() => printed("notifications", "--socket", socket).split("dlq.grown name=many-").length === 1001);
+    await first.restart();
+    const { headers, text, earlier } = await mail.take(/999 more of this kind/);
+    assert.match(headers.Subject, /Queue many-0-0: 1 new dead letter \(and 999 more\)$/);
+    assert.ok(text.length < 2000 && earlier.length === 0, text);
+    assert.match(text, /'holdfastctl problems' shows which queue/);
+    await until(() => ctl("problems").problems.some(({ queue, next }) => queue === "failed" && /redrive/.test(next)));
+    assert.equal((await hook.take(/999 more of this kind/)).event_count, 1000);
+  });
+
+  test("events that were evicted meanwhile are reported as a gap", async () => {
+    const hook = await webhook();
+    const first = await watch(hook.env);
+    await first.stop();
+    // Each change has an event of about 4 KiB, and a cluster keeps 4 MiB of them.
+    const tags = (i) => Array.from({ length: 30 }, (_, tag) => `${String(tag).padEnd(120, "x")}=${i}`);
+    const { socket } = cluster.info.nodes[0];
+    for (let i = 0; i < 1200; i++) printed("queue", "tag", "demo", ...tags(i), "--socket", socket);
+    await first.restart();
+    await hook.take(/The cluster evicted \d+ events before they could be read/);
+  });
+
+  test("it continues in a restored cluster that has reused its position", async () => {
+    const hook = await webhook();
+    ctl("backup", path("backup"), "--yes");
+    const first = await watch(hook.env);
+    deadLetter("lost");
+    await hook.take(/Queue lost/);
+    await first.stop();
+    await cluster.command("stop", "1");
+    const config = path("node1/holdfast.conf");
+    writeFileSync(config, readFileSync(config, "utf8").replace(/^cluster-token = .*/m, "$&-restored"));
+    rmSync(path("node1/data"), { recursive: true });
+    printed("restore", path("backup"), "--config", config);
+    await cluster.command("start", "1");
+    await cluster.waitLeader();
+    for (const queue of ["restored-1", "restored-2", "restored-3"]) deadLetter(queue);
+    await first.restart();
+    const { text } = await hook.take(/restored or replaced/);
+    assert.match(text, /Queue restored-1[^]*Queue restored-2/);
+    assert.doesNotMatch(text, /many-|Queue orders/);
+  });
+});
+
+describe("three nodes", () => {
+  withCluster({ nodes: 3 });
+
+  test("a rolling restart gives no message", async () => {
+    const hook = await webhook();
+    await watch(hook.env, ["--grace", "40"]);
+    for (const id of ["2", "1", "3"]) {
+      await cluster.command("stop", id);
+      const leader = await cluster.waitLeader(Number(id));
+      await until(() => cluster.ctl(leader, "problems").problems.some(({ kind }) => kind === "node-down"));
+      await cluster.command("start", id);
+      await until(() => ctl("problems").problem_count === 0);
+    }
+    deadLetter("marker");
+    const { events, earlier } = await hook.take(/Queue marker/);
+    assert.deepEqual([events.length, earlier], [1, []]);
+  });
+
+  test("it reports a killed leader, a lost quorum, an unreachable cluster and their end", async () => {
+    const mail = await mailServer();
+    const first = await watch(mail.env);
+    const leader = cluster.leader();
+    await cluster.command("kill", String(leader));
+    const second = await cluster.waitLeader(leader);
+    await until(() => mail.all.some(({ text }) => text.includes(`failover to node ${second}`)), WAIT_MS);
+    await mail.take(new RegExp(`CRITICAL Node ${leader}: node down\n.*\n.*\nWhat to do: Start the node`));
+    deadLetter("after-failover");
+    await mail.take(/Queue after-failover/);
+    await first.stop();
+    await cluster.command("kill", String(second));
+    // With the default grace period, the remaining node has also stopped accepting keys.
+    await until(() => cluster.run("logs", String(6 - leader - second)).includes("keys.suspended"), WAIT_MS);
+    await first.restart();
+    const outage = await mail.take(/CRITICAL Cluster: no leader/);
+    assert.doesNotMatch(JSON.stringify(outage), new RegExp(`Node ${leader}: node down|access key`));
+    await Promise.all([leader, second].map((id) => cluster.command("start", String(id))));
+    const resolved = [/RESOLVED Cluster: /, new RegExp(`RESOLVED Node ${leader}: node down`)];
+    await until(() => resolved.every((end) => mail.all.some(({ text }) => end.test(text))), WAIT_MS);
+    for (const id of ["1", "2", "3"]) await cluster.command("kill", id);
+    await mail.take(/CRITICAL Cluster: (unreachable|no leader)/);
+    const other = await mailServer();
+    run(["--dir", mkdtempSync(join(home, "notify-")), "--grace", "1"], other.env);
+    await other.take(/CRITICAL Cluster: unreachable\n.*cannot read from the cluster.\n.*Connection refused/);
+  });
+});
