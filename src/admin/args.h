@@ -63,6 +63,10 @@ void command_login_name(const char *queue,
                         enum login_role role,
                         char ret_name[LIMIT_USERNAME_BYTES + 1]);
 
+/* Returns the host that --vhost names, borrowed from the command. Without that option, returns the
+ * default host. */
+struct slice command_host(const struct command *command);
+
 /* Returns the value of an argument or option that commands.def declares as INTEGER(),
  * or 0 if text is NULL. */
 uint64_t command_integer(const char *text);

@@ -93,6 +93,9 @@ put_parameters(struct json_writer *w,
             put_cb(w, p);
         else if (command_option(c, p->id, SCOPE_SERVER, &option))
             put_cb(w, &option);
+    if (!command_lists_option(c, OPTION_VHOST) &&
+        command_option(c, OPTION_VHOST, SCOPE_SERVER, &option))
+        put_cb(w, &option);
 }
 
 static void

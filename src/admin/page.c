@@ -109,10 +109,18 @@ walk_of(const struct page *p, enum name_index index, struct slice prefix)
                               .at = {.name = p->after.name, .part = p->after.part}};
 }
 
+/* Returns the host to which the page is restricted, or NULL. */
+static const struct slice *
+only_host(const struct page *p)
+{
+    return p->command->options.vhost != NULL ? &p->host : NULL;
+}
+
 static void
 list_by_name(struct page *p)
 {
     struct name_walk walk = walk_of(p, p->index, p->prefix);
+    walk.only_host = only_host(p);
     if (p->after.other.size > 0)
         walk.at.part = 0; /* The page continues among the subscriptions of that topic. */
     while (!p->has_more && name_walk_next(&walk)) {
@@ -162,7 +170,8 @@ list_of_topic(struct page *p, const struct topic *t, struct slice topic)
             e.subscription = sub;
         else
             e.queue = sub->queue;
-        if (p->only_topic != NULL || is_listed_under_topic(p, sub))
+        if ((only_host(p) == NULL || slice_equal(virtual_host_split(e.name).host, p->host)) &&
+            (p->only_topic != NULL || is_listed_under_topic(p, sub)))
             visit(p, topic, &e);
         pass(p, (struct page_position){topic, e.name, e.part});
     }
@@ -195,11 +204,18 @@ list(struct page *p)
     }
 }
 
-/* Returns the stored form of a topic's name or prefix. The result borrows from `buffer`. */
+/* Returns the stored form of a name or prefix. It gets the prefix of `host`, unless it is empty or
+ * has a host. The result borrows from `name` or `buffer`. */
 static struct slice
-stored_form(struct slice name, struct bytes *buffer)
+stored_form(const struct page *p, struct slice host, struct slice name, struct bytes *buffer)
 {
-    bytes_put_text(buffer, TOPIC_NAME_PREFIX);
+    char prefix[STORED_NAME_BYTES + 1];
+    if (name.size == 0 || virtual_host_split(name).host.size > 0)
+        host.size = 0;
+    if (host.size == 0 && !p->is_of_topics)
+        return name;
+    bytes_put_slice(buffer, virtual_host_join(host, slice_from_text(""),
+                                              p->is_of_topics || name_is_topic(name), prefix));
     bytes_put_slice(buffer, name_plain(name));
     return slice_of(buffer->data, buffer->size);
 }
@@ -214,11 +230,13 @@ page_write(struct page *p, const char *array)
                      "--after must be a name, or the \"next\" value of the previous page");
         return false;
     }
-    p->prefix = slice_from_text(o->prefix != NULL ? o->prefix : "");
-    if (p->is_of_topics) {
-        p->prefix = stored_form(p->prefix, &prefix);
-        p->after.name = stored_form(p->after.name, &after);
-    }
+    p->host = command_host(p->command);
+    p->prefix =
+        stored_form(p, p->host, slice_from_text(o->prefix != NULL ? o->prefix : ""), &prefix);
+    /* A position among the subscriptions of a topic can be a name of the default host. */
+    bool is_in_host = p->only_topic == NULL && (p->after.other.size == 0 || p->is_of_topics);
+    p->after.name =
+        stored_form(p, is_in_host ? p->host : slice_from_text(""), p->after.name, &after);
     p->end_steps = work_turn_steps(command_broker(p->command)) + PAGE_STEPS;
     json_write_begin(&p->w, &p->command->json);
     json_object_begin(&p->w, NULL);
@@ -236,7 +254,7 @@ bool
 page_is_empty_list(const struct page *p)
 {
     return p->rows == 0 && !p->has_more && p->command->options.after == NULL &&
-           p->command->options.prefix == NULL;
+           p->command->options.prefix == NULL && p->command->options.vhost == NULL;
 }
 
 void

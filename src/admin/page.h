@@ -50,6 +50,7 @@ struct page {
 
     /* Private. */
     struct slice prefix;
+    struct slice host; /* It applies only if the command has --vhost. */
     struct page_position after, current, last;
     uint64_t end_steps;
 };

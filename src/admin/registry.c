@@ -4,6 +4,7 @@
 #include "admin/authz.h"
 #include "base/mem.h"
 #include "base/text/virtual_host.h"
+#include "command/names.h"
 
 #include <string.h>
 
@@ -29,7 +30,9 @@ command_parse(struct command *command, const struct command_def *def)
     if (options_read(&command->options, SCOPE_SERVER, command->argc - 2, command->argv + 2,
                      command->args, &command->arg_count, error) &&
         command_check(def, SCOPE_SERVER, &command->options, command->arg_count, command->args,
-                      error))
+                      error) &&
+        command_place_names(def, SCOPE_SERVER, &command->options, command->arg_count, command->args,
+                            error))
         return true;
     command_fail(command, EXIT_USAGE, "%s", error);
     return false;

@@ -4,5 +4,6 @@ src_command_libcommand_a_SOURCES = \
 	src/command/attributes.c src/command/attributes.h \
 	src/command/commands.def \
 	src/command/environment.c src/command/environment.h \
+	src/command/names.c src/command/names.h \
 	src/command/options.c src/command/options.h \
 	src/command/table.c src/command/table.h

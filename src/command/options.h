@@ -42,6 +42,13 @@ enum option_scope {
     SCOPE_SERVER,
 };
 
+/* What the value of a parameter is the name of. */
+enum parameter_names {
+    NAMES_NOTHING,
+    NAMES_QUEUE, /* It can also be a topic with TOPIC_NAME_PREFIX. */
+    NAMES_TOPIC,
+};
+
 /* Describes an option or a positional argument. */
 struct parameter {
     enum parameter_kind kind;
@@ -54,6 +61,7 @@ struct parameter {
     const char *value;
     const char *choices; /* The valid values, such as "a|b", or NULL. */
     enum parameter_type type;
+    enum parameter_names names;
     /* The range of a number, or of the length of a text in bytes. If max is 0, there is
      * no upper limit. */
     uint64_t min;
@@ -86,7 +94,7 @@ struct options {
     bool given[OPTION_IDS];
 #define OPTION(id, type, field, ...) OPTION_VALUE_##type field;
 #include "command/commands.def"
-    char lists[2048]; /* Storage for the joined values of repeated options. */
+    char lists[2048]; /* Storage for the joined values of repeated options, and for names.h. */
     size_t lists_used;
     struct ctl_state *state; /* The state of holdfastctl. It is NULL in the server. */
 };

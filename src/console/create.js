@@ -2,7 +2,8 @@
 import { runCommand } from "./api.js";
 import { connectionCode, loadAddresses } from "./connect.js";
 import { h } from "./dom.js";
-import { route } from "./format.js";
+import { route, splitHost } from "./format.js";
+import { chosenHost, hasHosts } from "./hosts.js";
 import { buttonRow, confirmAction, button, closeButton, copyButton, detailList, field, form } from "./parts.js";
 import { openDialog } from "./screen.js";
 import { subscriptionFields, withoutUnusedScope } from "./subscriptions.js";
@@ -39,11 +40,13 @@ function openCreateDialog(kind, given = {}, moreFields = () => []) {
   });
 }
 
-export const openNewQueueDialog = () => openCreateDialog("queue");
-export const openNewTopicDialog = () => openCreateDialog("topic");
+const hostField = () => hasHosts() && field("Virtual host", { name: "vhost", placeholder: "/", value: chosenHost() });
+
+export const openNewQueueDialog = () => openCreateDialog("queue", {}, hostField);
+export const openNewTopicDialog = () => openCreateDialog("topic", {}, hostField);
 
 export function openNewSubscriptionDialog(topic) {
-  openCreateDialog("subscription", { topic }, subscriptionFields);
+  openCreateDialog("subscription", { topic, vhost: splitHost(topic)[0] }, subscriptionFields);
 }
 
 /** Returns a delete button that requires confirmation. contents describes the data that will be lost. */

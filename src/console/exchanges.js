@@ -2,6 +2,7 @@
 import { runCommand, may, mayAdministerCluster, maySee, maySomewhere } from "./api.js";
 import { h } from "./dom.js";
 import { route, splitHost, topicName } from "./format.js";
+import { chosenHost } from "./hosts.js";
 import { button, checkField, field, form, selectField } from "./parts.js";
 import { closeDialog, openDialog, showToast } from "./screen.js";
 
@@ -28,7 +29,7 @@ function openNewExchangeDialog() {
         field("Name", { name: "name", ...NAME }),
         h(
           "div.pair",
-          field("Virtual host", { name: "vhost", placeholder: "/" }),
+          field("Virtual host", { name: "vhost", placeholder: "/", value: chosenHost() }),
           selectField("Type", { name: "type" }, TYPES),
         ),
         argumentsField('{"alternate-exchange":"unrouted"} or {"x-delayed-type":"direct"}'),

@@ -1,6 +1,7 @@
 // Shows a list command one page at a time, with a filter on the start of the names.
 import { runCommand } from "./api.js";
 import { h } from "./dom.js";
+import { chosenHost, hostFilter } from "./hosts.js";
 import { button, buttonRow, filterField } from "./parts.js";
 import { refresh } from "./screen.js";
 
@@ -20,8 +21,10 @@ export async function fetchRows(command, array, { count, after, ...fields }) {
   return { rows, next, reply };
 }
 
-/** Returns the state and the controls of a paged list. `fields` are added to each request. */
-export function pager(command, array, fields = {}) {
+/** Returns the state and the controls of a paged list. `fields` are added to each request. A list with
+ * `isByHost` follows the filter by virtual host. */
+export function pager(command, array, { isByHost, ...fields } = {}) {
+  const vhost = () => (isByHost ? chosenHost() : undefined);
   let prefix = "";
   let starts = []; // The "after" values of the pages from the second to the current one.
 
@@ -39,12 +42,15 @@ export function pager(command, array, fields = {}) {
   return {
     async load() {
       const pages = starts;
-      return { pages, ...(await fetchRows(command, array, { count: 50, ...fields, prefix, after: pages.at(-1) })) };
+      return {
+        pages,
+        ...(await fetchRows(command, array, { count: 50, ...fields, vhost: vhost(), prefix, after: pages.at(-1) })),
+      };
     },
-    filter: (label = "Name begins with") => filterField(label, prefix, filter),
+    filter: (label = "Name begins with") => [isByHost && hostFilter(() => go([])), filterField(label, prefix, filter)],
     /** Returns the text for a page without rows. `text` applies if the whole list is empty. */
     empty: (text, noMatch = "No name begins with this text.") =>
-      starts.length > 0 ? "The list has ended." : prefix ? noMatch : text,
+      starts.length > 0 ? "The list has ended." : prefix ? noMatch : vhost() ? "This virtual host has none." : text,
     buttons: ({ pages, next }) =>
       (pages.length > 0 || next) &&
       buttonRow(

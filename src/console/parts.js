@@ -1,7 +1,7 @@
 // The components that screens and dialogs share.
 import { isLive } from "./connection.js";
 import { h } from "./dom.js";
-import { number, route, targetParts } from "./format.js";
+import { number, route, splitHost, targetParts } from "./format.js";
 import { action, closeDialog, openDialog, showToast } from "./screen.js";
 
 const MARKS = {
@@ -23,12 +23,22 @@ export function mark(severity = "fine") {
 export const head = (...children) => h("div.head", children);
 export const section = (title, extra, ...children) => h("section", head(h("h2", title), extra), children);
 export const amount = (n, severity) => h("span", { class: n ? severity : "zero" }, n == null ? "–" : number(n));
-export const queueLink = (name, original) => h("a", { href: route(...targetParts(name)) }, shownName(name, original));
 
-/** Returns the name that an AMQP 0-9-1 client has declared, isolated from the direction of the text around it. */
-export const shownName = (name, original) => (original?.trim() ? h("bdi", original) : name);
-/** Returns a line with the stored name, if shownName() differs from it. */
-export const storedName = (name, original) => original && original !== name && h("small", `Stored as ${name}`);
+/** Returns a link to a queue or topic. It names the virtual host, unless the caller passes `original` or null. */
+export function queueLink(name, original) {
+  const [host] = splitHost(name);
+  const text = [shownName(name, original), host !== "/" && original === undefined && ` in ${host}`];
+  return h("a", { href: route(...targetParts(name)) }, text);
+}
+
+/** Returns the name that the clients of a virtual host use, isolated from the direction of the text around it. */
+export const shownName = (name, original) => (original?.trim() ? h("bdi", original) : name.replace(/[^/]*~/, ""));
+
+/** Returns a line with the virtual host of a stored name, unless that is the default host. */
+export function hostNote(name) {
+  const [host] = splitHost(name);
+  return host !== "/" && h("small", `Virtual host ${host}`);
+}
 
 /** Returns a text in which the commands, which the server encloses in quotes, are shown as code. */
 export const withCommands = (text) =>

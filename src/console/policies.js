@@ -27,7 +27,7 @@ export function policySection(shown) {
 }
 
 export function policiesScreen() {
-  const list = pager("policy/list", "policies");
+  const list = pager("policy/list", "policies", { isByHost: true });
   const view = (page) => [
     head(h("h1", "Policies"), list.filter()),
     table({

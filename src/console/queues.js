@@ -6,19 +6,20 @@ import { connection } from "./connection.js";
 import { openNewQueueDialog } from "./create.js";
 import { h } from "./dom.js";
 import { count, duration, number, rate, route, size } from "./format.js";
+import { chosenHost, hostFilter } from "./hosts.js";
 import { pager } from "./pager.js";
 import {
   amount,
   buttonRow,
   filterField,
   head,
+  hostNote,
   localButton,
   mainButton,
   mark,
   queueLink,
   section,
   shownName,
-  storedName,
   table,
 } from "./parts.js";
 import { policiesScreen } from "./policies.js";
@@ -46,7 +47,7 @@ export const badges = (queue) => [
   queue.exchange_type && h("span.badge", "Exchange"),
   queue.temporary && h("span.badge", "Temporary"),
   isPaused(queue) && h("span.badge.paused", "Paused"),
-  storedName(queue.queue, queue.original_name),
+  hostNote(queue.queue),
 ];
 
 function nameCell(queue) {
@@ -124,7 +125,7 @@ export function queueTable({ isBrief = false } = {}) {
         columns: COLUMNS.filter((column) => !(isBrief && column.isDetail)).map(sortable),
         rows: sortedBy ? rows.sort(compare) : rows,
         key: (row) => row.queue,
-        empty: foldable.length > 0 ? "All queues are temporary." : "No queue name matches the filter.",
+        empty: foldable.length > 0 ? "All queues are temporary." : "No queue matches the filter.",
       }),
       foldable.length > 0 && foldButton(foldable),
       rest.queues > 0 &&
@@ -152,13 +153,17 @@ export function noQueues() {
 const total = () => count(connection.overview.total.queues, "queue");
 
 function allQueuesScreen() {
-  const list = pager("queue/list", "queues");
+  const list = pager("queue/list", "queues", { isByHost: true });
   const view = (page) => [
     head(h("h1", "Queues by name"), h("span.soft", total()), list.filter()),
     table({
       label: "Queues",
       columns: [
-        { title: "Queue", kind: "name", cell: (row) => [queueLink(row.queue, row.original_name), " ", badges(row)] },
+        {
+          title: "Queue",
+          kind: "name",
+          cell: (row) => [queueLink(row.queue, row.original_name ?? null), " ", badges(row)],
+        },
         { title: "Messages", kind: "n", cell: (row) => amount(row.messages) },
         { title: "In flight", kind: "n mid", cell: (row) => amount(row.unacknowledged) },
         { title: "Retrying", kind: "n mid", cell: (row) => amount(row.retrying, "warn") },
@@ -193,6 +198,7 @@ export function queuesScreen(which) {
         h("h1", "Queues"),
         connection.overview.rest.queues > 0 && h("a", { href: route("queues", "all") }, `All ${total()}`),
         h("a", { href: route("queues", "policies") }, "Policies"),
+        hostFilter(),
         filterField("Filter by name", match, filter),
         maySomewhere("admin") && mainButton("New queue", openNewQueueDialog),
       ),
@@ -200,5 +206,7 @@ export function queuesScreen(which) {
     ];
   }
 
-  return { title: "Queues", load: () => (match ? runCommand("overview/show", { match }) : connection.overview), view };
+  const load = () =>
+    match || chosenHost() ? runCommand("overview/show", { match, vhost: chosenHost() }) : connection.overview;
+  return { title: "Queues", load, view };
 }

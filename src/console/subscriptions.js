@@ -8,10 +8,10 @@ import {
   confirmAction,
   field,
   form,
+  hostNote,
   section,
   selectField,
   shownName,
-  storedName,
   table,
 } from "./parts.js";
 import { openReplayDialog } from "./replay.js";
@@ -122,10 +122,7 @@ export function subscriptionButtons(row, label, replay) {
 export function topicsOfQueue({ queue, bindings, binding_count: all }) {
   const link = ({ topic, original_source: original }) => {
     const name = shownName(topic, original);
-    return [
-      maySee(topicName(topic)) ? h("a", { href: route("topic", topic) }, name) : name,
-      storedName(topic, original),
-    ];
+    return [maySee(topicName(topic)) ? h("a", { href: route("topic", topic) }, name) : name, hostNote(topic)];
   };
   const replay = ({ topic }) =>
     action(async () => {

@@ -11,13 +11,13 @@ import {
   amount,
   button,
   head,
+  hostNote,
   localButton,
   mainButton,
   mark,
   queueLink,
   section,
   shownName,
-  storedName,
   table,
 } from "./parts.js";
 import { archiveChart, openReplayDialog } from "./replay.js";
@@ -32,7 +32,7 @@ const exchangeBadge = ({ exchange_type: type }) => type && h("span.badge", `Exch
 const topicCell = (row) => [
   h("a.row", { href: route("topic", row.topic) }, shownName(row.topic, row.original_name)),
   row.exchange_type && [" ", exchangeBadge(row)],
-  storedName(row.topic, row.original_name),
+  hostNote(row.topic),
 ];
 
 const UNROUTABLE = { title: "Unroutable", kind: "n", cell: (row) => amount(row.unroutable, "warn") };
@@ -40,11 +40,11 @@ const UNROUTABLE = { title: "Unroutable", kind: "n", cell: (row) => amount(row.u
 /** Returns the names of a subscription's queue or exchange. Only a visible one gets a link. */
 function destination({ subscription: name, original_destination: original }, hasCounters) {
   const isVisible = hasCounters || (name.startsWith(topicName("")) && maySee(name));
-  return [(isVisible ? queueLink : shownName)(name, original), storedName(name, original)];
+  return [(isVisible ? queueLink : shownName)(name, original), hostNote(name)];
 }
 
 export function topicsScreen() {
-  const list = pager("topic/list", "topics");
+  const list = pager("topic/list", "topics", { isByHost: true });
   const view = (page) =>
     h(
       "div.column",
@@ -169,12 +169,7 @@ export function topicScreen(name) {
     return h(
       "div.column",
       head(
-        h(
-          "div.title",
-          h("h1", shownName(name, topic.original_name)),
-          exchangeBadge(topic),
-          storedName(name, topic.original_name),
-        ),
+        h("div.title", h("h1", shownName(name, topic.original_name)), exchangeBadge(topic), hostNote(name)),
         localButton("Connect", () => openConnectDialog(name, "topic", topic.original_name)),
         may(topicName(name), "publish") &&
           button("Send a test message", () => openTestMessageDialog(name, { isTopic: true, isExchange })),

@@ -7,6 +7,7 @@
 #include "rpc/declaration.h"
 #include "rpc/policy_keys.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -18,6 +19,18 @@ static const struct {
     [POLICY_OF_OPERATOR] = {METADATA_OPERATOR_POLICY_NAME, "operator_policy", "operator policy",
                             "operator_policy"},
 };
+
+struct host_spelling
+policy_spell_host(const struct state *s, struct slice host, bool has_slash)
+{
+    struct host_spelling name;
+    const struct stored_policy *stored = policy_find(s, POLICY_OF_HOST, host, slice_from_text(""));
+    if (stored != NULL)
+        has_slash = stored->fields.has_slash;
+    (void)snprintf(name.text, sizeof name.text, "%s%.*s", has_slash || host.size == 0 ? "/" : "",
+                   (int)host.size, (const char *)host.data);
+    return name;
+}
 
 const char *
 policy_scope_name(enum policy_scope scope)
@@ -45,9 +58,9 @@ policy_put_definition(struct json_writer *w, const struct record_policy *f)
 }
 
 void
-policy_put_members(struct json_writer *w, const struct record_policy *f)
+policy_put_members(struct json_writer *w, const struct record_policy *f, struct host_spelling host)
 {
-    json_put_text(w, f->kind == POLICY_OF_HOST ? "name" : "vhost", virtual_host_text(f->host));
+    json_put_string(w, f->kind == POLICY_OF_HOST ? "name" : "vhost", host.text);
     if (f->kind != POLICY_OF_HOST)
         json_put_text(w, "name", f->name);
     policy_put_definition(w, f);

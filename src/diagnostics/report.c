@@ -20,6 +20,7 @@
 #include "queue/topic/topic.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #define SPARKLINE_STEPS      (15 * MINUTE_MS / DEPTHS_STEP_MS)
@@ -426,6 +427,28 @@ has_in_name(const struct queue *q, const char *match)
 }
 
 static void
+add_host(struct survey *y, struct slice host)
+{
+    uint32_t low = 0, high = y->host_count;
+    while (low < high) {
+        uint32_t middle = (low + high) / 2;
+        int order = slice_compare(host, slice_from_text(y->hosts[middle]));
+        if (order == 0)
+            return;
+        if (order < 0)
+            high = middle;
+        else
+            low = middle + 1;
+    }
+    if (low == REPORT_HOSTS_MAX)
+        return;
+    y->host_count += y->host_count < REPORT_HOSTS_MAX;
+    memmove(y->hosts + low + 1, y->hosts + low, (y->host_count - low - 1) * sizeof y->hosts[0]);
+    (void)snprintf(y->hosts[low], sizeof y->hosts[low], "%.*s", (int)host.size,
+                   (const char *)host.data);
+}
+
+static void
 survey_queue(struct report *r,
              const struct queue *q,
              const struct monitored_queue *stored,
@@ -441,7 +464,11 @@ survey_queue(struct report *r,
                                       .queue = q->number});
     if (f->task_ms != 0)
         ranking_offer(&y->tasks, (struct ranked){.score = f->task_ms, .queue = q->number});
-    if (match == NULL || !has_in_name(q, match) || !is_listed(r, q))
+    const struct slice host = virtual_host_of(q->name);
+    if (host.size > 0)
+        add_host(y, host);
+    if (match == NULL || (r->only_host != NULL && !slice_equal(host, *r->only_host)) ||
+        !has_in_name(q, match) || !is_listed(r, q))
         return;
     const struct monitored_queue sq = monitor_read(r->monitor, stored);
     sum_add(&y->total, &sq);
@@ -512,6 +539,10 @@ report_queues(struct report *r)
     json_array_end(&r->w);
     put_busiest(r, &r->survey->busiest, &tally);
     forwarded_tally_fini(&tally);
+    json_array_begin(&r->w, "vhosts");
+    for (uint32_t i = 0; i < r->survey->host_count; i++)
+        json_put_string(&r->w, NULL, r->survey->hosts[i]);
+    json_array_end(&r->w);
     json_put_u64(&r->w, "temporary_count", r->survey->temporary);
     put_sum(r, "total", &all);
     sum_subtract(&all, &listed);

@@ -5,6 +5,7 @@
 #ifndef HF_DIAGNOSTICS_REPORT_H
 #define HF_DIAGNOSTICS_REPORT_H
 
+#include "base/text/virtual_host.h"
 #include "diagnostics/depths.h"
 #include "diagnostics/monitor.h"
 #include "diagnostics/ranking.h"
@@ -23,6 +24,8 @@ struct report_sum {
     double out;
 };
 
+#define REPORT_HOSTS_MAX 100
+
 /* The result of a pass over all queues that the caller may see. It contains no pointers, so the
  * pass can take several iterations. A zeroed struct has not started. */
 struct survey {
@@ -30,6 +33,9 @@ struct survey {
     struct ranking problems;
     struct ranking growing; /* By the bytes per minute of their files. */
     struct ranking tasks;   /* By the time at which a task last ran. */
+    /* The first virtual hosts in the order of their names, without the default host. */
+    char hosts[REPORT_HOSTS_MAX][VIRTUAL_HOST_BYTES + 1];
+    uint32_t host_count;
     /* The other fields cover only the queues whose names match. */
     struct ranking worst;
     struct ranking busiest;
@@ -45,6 +51,7 @@ struct report {
     const struct broker *broker;
     uint64_t now_ms;
     bool can_see_nodes;
+    const struct slice *only_host; /* Unless it is NULL, only the names of this host match. */
     /* sees_cb returns true if the caller may see a queue. reads_cb returns true if the
      * caller may read its messages. */
     bool (*can_see_cb)(const void *ctx, const struct queue *q);

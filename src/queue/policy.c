@@ -124,6 +124,7 @@ policy_is_valid(const struct record_policy *f)
     struct slice host;
     return f->kind < POLICY_KINDS && f->apply_to < POLICY_SCOPES &&
            virtual_host_parse(f->host, &host) && host.size == f->host.size &&
+           f->has_slash <= (f->kind == POLICY_OF_HOST && host.size > 0) &&
            (f->name.size == 0) == (f->kind == POLICY_OF_HOST) &&
            is_text(f->name, POLICY_NAME_BYTES) && is_text(f->pattern, POLICY_PATTERN_BYTES) &&
            is_text(f->definition, POLICY_DEFINITION_BYTES);
@@ -183,6 +184,7 @@ code_policy(struct record_codec c, struct record_policy *f)
     CODE_U8(c, f->kind);
     CODE_U8(c, f->apply_to);
     CODE_U32(c, f->priority);
+    CODE_U8(c, f->has_slash);
     CODE_SLICE(c, f->host, CODE_U8);
     CODE_SLICE(c, f->name, CODE_U8);
     CODE_SLICE(c, f->pattern, CODE_U16);

@@ -41,6 +41,7 @@ struct record_policy {
     struct slice name;
     struct slice pattern;
     struct slice definition; /* A JSON object. If it is empty, the record deletes the policy. */
+    uint8_t has_slash;       /* 1 for a host that was created as "/NAME", and otherwise 0. */
 };
 
 #endif

@@ -411,8 +411,9 @@ describe("the console", () => {
   });
 
   it("shows connection code that publishes and consumes", ONLY_FULL, async () => {
-    for (const client of ["Python", "JavaScript", "SQS", "AMQP 0-9-1", "AMQP 1.0"]) {
-      const name = `with-${client.replace(/\W/g, "")}`;
+    const clients = ["Python", "JavaScript", "SQS", "AMQP 0-9-1", "AMQP 1.0"];
+    for (const [host, client] of ["", "shop.eu~"].flatMap((prefix) => clients.map((client) => [prefix, client]))) {
+      const name = `${host}with-${client.replace(/\W/g, "")}`;
       newQueue(name);
       await tab.visit(`queue/${name}`, "Connect a client");
       await tab.click(client);
@@ -778,12 +779,39 @@ describe("the console", () => {
     await publish(channel, exchange, "other", "a");
     await tab.visit("topics", "Exchange: topic");
     await tab.link(exchange).click();
-    for (const text of ["1 message was unroutable", "'<i>.#'", "Stored as shop~Shop__b_Paid"]) await tab.sees(text);
+    for (const text of ["1 message was unroutable", "'<i>.#'", "Virtual host shop"]) await tab.sees(text);
     await tab.examineIfFull("exchange");
     await tab.link(queue).click();
     for (const text of ["channel 1, tag worker", "x-dead-letter-exchange", exchange]) await tab.sees(text);
     await tab.examineIfFull("declared-queue");
     await tab.visit("nodes", "vhost shop, 1 channel");
+  });
+
+  it("filters queues and exchanges by virtual host, and creates a queue there", async (t) => {
+    t.after(closeAll);
+    for (const vhost of ["/", "east", "west.eu"]) {
+      const channel = await openChannel(await connect(served.amqp, { vhost }));
+      await channel.assertQueue("parcels");
+      await channel.assertExchange("routes", "direct");
+    }
+    const menu = page.getByRole("combobox", { name: "Virtual host" });
+    await tab.visit("queues", "parcels Virtual host west.eu");
+    await tab.examineIfFull("hosts");
+    await menu.selectOption("east");
+    await until(async () => (await tab.link("parcels").count()) === 1, WAIT_MS);
+    await tab.click("New queue");
+    await tab.fill({ Name: "letters" });
+    await tab.examineIfFull("new-queue-in-host");
+    await tab.dialog.getByRole("button", { name: "Create" }).click();
+    await tab.sees("Open the queue");
+    assert.equal(ctl("queue", "show", "letters", "--vhost", "east").vhost, "east");
+    await tab.answer("Close");
+    await tab.visit("topics", "Virtual host east");
+    assert.equal(await tab.link("routes").count(), 1);
+    await tab.examineIfFull("one-host");
+    await menu.selectOption("");
+    await tab.visit("queue/east~parcels", "Virtual host east");
+    assert.doesNotMatch(await page.locator("main .title").innerText(), /~/);
   });
 
   it("creates an exchange and bindings in a virtual host, and folds temporary queues", async (t) => {

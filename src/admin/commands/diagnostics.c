@@ -156,8 +156,8 @@ has_surveyed(struct command *command, struct report *r, const char *match)
 }
 
 /* Writes the fields of the cluster overview that require a pass over all queues. They
- * depend only on the caller's permissions and on the queue name filter `match`. They
- * are therefore cached for each such pair in the health monitor. Returns false if
+ * depend only on the caller's permissions, the host and the name filter `match`. They
+ * are therefore cached for each such combination in the health monitor. Returns false if
  * the command has yielded. */
 static bool
 put_monitored(struct command *command, struct report *r, const char *match)
@@ -168,6 +168,8 @@ put_monitored(struct command *command, struct report *r, const char *match)
     size_t start = json->size;
     bytes_put_u8(&words, command->caller != NULL);
     bytes_put_block(&words, slice_from_text(match));
+    bytes_put_block(&words,
+                    r->only_host != NULL ? virtual_host_text(*r->only_host) : slice_from_text(""));
     if (command->caller != NULL)
         access_rules_format(command->caller, &words);
     struct slice cache_key = slice_of(words.data, words.size);
@@ -194,7 +196,9 @@ handle_overview_show(struct command *command)
         command_fail(command, EXIT_USAGE, "--match takes at most %d bytes", LIMIT_MATCH_BYTES);
         return;
     }
+    const struct slice host = command_host(command);
     struct report r = begin(command);
+    r.only_host = command->options.vhost != NULL ? &host : NULL;
     put_source(&r);
     json_put_string(&r.w, "cluster_name", command->node->config->cluster_name);
     report_nodes(&r);

@@ -43,10 +43,24 @@ read_host(struct command *command, size_t name_count, struct slice *ret_host)
             return false;
         }
     }
-    if (virtual_host_parse(slice_from_text(host_text(command)), ret_host))
-        return true;
-    command_fail(command, EXIT_USAGE, "invalid --vhost: %s", VIRTUAL_HOST_RULE);
-    return false;
+    *ret_host = command_host(command);
+    return true;
+}
+
+/* Without --vhost, HOST~NAME would silently become a name in the default host. */
+static bool
+check_unambiguous(struct command *command, size_t name_count)
+{
+    for (size_t i = 0; i < name_count && command->options.vhost == NULL; i++) {
+        if (virtual_host_of(command->args[i]).size > 0) {
+            command_fail(command, EXIT_USAGE,
+                         "'%s' contains '~': use the name that AMQP clients use, and select its "
+                         "host with --vhost",
+                         command->args[i]);
+            return false;
+        }
+    }
+    return true;
 }
 
 /* Reads --arguments. The caller must call json_tree_fini() in either case. */
@@ -180,8 +194,8 @@ handle_exchange_create(struct command *command)
 {
     struct exchange_declaration d = {.is_durable = true};
     struct json_node arguments = {0};
-    if (read_host(command, 1, &d.host) && read_arguments(command, &arguments) &&
-        read_declaration(command, &arguments, &d)) {
+    if (read_host(command, 1, &d.host) && check_unambiguous(command, 1) &&
+        read_arguments(command, &arguments) && read_declaration(command, &arguments, &d)) {
         struct api_request *r =
             declaration_new(API_DECLARE, 0, d.host, slice_from_text(command->args[0]), true);
         if (r == NULL) {
@@ -299,7 +313,8 @@ read_and_change_binding(struct command *command, enum api_operation operation)
     };
     struct json_node arguments = {0};
     struct bytes storage = {0};
-    if (read_host(command, 2, &spec.host) && read_arguments(command, &arguments)) {
+    if (read_host(command, 2, &spec.host) && check_unambiguous(command, 2) &&
+        read_arguments(command, &arguments)) {
         if (binding_parse_arguments(&arguments, MATCH_ALL, &storage, &spec.arguments))
             change_binding(command, operation, &spec);
         else

@@ -104,7 +104,7 @@ fail_usage(struct command *command, const char *rule)
 bool
 command_read_host(struct command *command, const char *text, struct slice *ret_host)
 {
-    return virtual_host_parse(slice_from_text(text != NULL ? text : "/"), ret_host) ||
+    return virtual_host_parse(slice_from_text(text), ret_host) ||
            fail_usage(command, VIRTUAL_HOST_RULE);
 }
 
@@ -260,8 +260,8 @@ read_identity(struct command *command, struct record_policy *ret_fields)
     *ret_fields =
         (struct record_policy){command->options.is_operator ? POLICY_OF_OPERATOR : POLICY_OF_USER,
                                .name = slice_from_text(command->args[0])};
-    return command_read_host(command, command->options.vhost, &ret_fields->host) &&
-           require_admin(command, ret_fields);
+    ret_fields->host = command_host(command);
+    return require_admin(command, ret_fields);
 }
 
 void
@@ -321,6 +321,7 @@ change_host(struct command *command, const char *type)
         return;
     const struct stored_policy *old = policy_find(command_state(command), f.kind, f.host, f.name);
     bool is_new = old == NULL;
+    f.has_slash = is_new ? f.host.size > 0 && command->args[0][0] == '/' : old->fields.has_slash;
     if (type == NULL)
         type = policy_defaults_to_quorum(command_state(command), f.host) ? "quorum" : "classic";
     f.definition = slice_from_text(type);
@@ -385,10 +386,8 @@ static bool
 is_listed(const struct command *command, const struct record_policy *f, unsigned kinds)
 {
     const struct options *o = &command->options;
-    struct slice host;
     return (kinds >> f->kind & 1) &&
-           (o->vhost == NULL ||
-            (virtual_host_parse(slice_from_text(o->vhost), &host) && slice_equal(host, f->host))) &&
+           (o->vhost == NULL || slice_equal(command_host(command), f->host)) &&
            (o->prefix == NULL ||
             slice_begins_with(f->kind == POLICY_OF_HOST ? f->host : f->name, o->prefix)) &&
            caller_has_host(command, ACCESS_TO_SEE, f->host);
@@ -428,9 +427,8 @@ command_put_policies(struct command *command,
 static void
 put_row_cb(struct command *command, struct json_writer *w, const struct record_policy *f)
 {
-    (void)command;
     json_object_begin(w, NULL);
-    policy_put_members(w, f);
+    policy_put_members(w, f, policy_spell_host(command_state(command), f->host, false));
     if (f->kind == POLICY_OF_OPERATOR)
         json_put_bool(w, "operator", true);
     json_object_end(w);

@@ -120,6 +120,24 @@ find_next_range(const struct name_walk *w, char ret_bound[BOUND_BYTES])
     }
 }
 
+/* Returns the lowest name after w->at at which the queues or the topics of w->only_host can begin or
+ * continue. It may be stored in `buffer`. */
+static const char *
+find_host(const struct name_walk *w, char buffer[BOUND_BYTES])
+{
+    if (w->only_host->size == 0)
+        return put_past(w, PAST, buffer);
+    bool has_topics_first =
+        slice_compare(virtual_host_join(*w->only_host, slice_from_text(""), false, buffer),
+                      slice_from_text(TOPIC_NAME_PREFIX)) > 0;
+    for (int i = 0; i < 2; i++)
+        if (slice_compare(virtual_host_join(*w->only_host, slice_from_text(""),
+                                            has_topics_first == (i == 0), buffer),
+                          w->at.name) > 0)
+            return buffer;
+    return PAST;
+}
+
 /* Returns NULL if w->at belongs to the walk. Otherwise returns a higher name at which the walk
  * continues, which may be stored in `buffer`. */
 static const char *
@@ -130,8 +148,8 @@ skip_to(const struct name_walk *w, char buffer[BOUND_BYTES])
         return TOPIC_NAME_PREFIX PAST;
     if (w->omits_reserved && name_is_reserved(name))
         return put_past(w, RESERVED_PREFIX PAST, buffer);
-    if (w->omits_hosts && virtual_host_split(name).host.size > 0)
-        return put_past(w, PAST, buffer);
+    if (w->only_host != NULL && !slice_equal(virtual_host_split(name).host, *w->only_host))
+        return find_host(w, buffer);
     if (w->viewer == NULL || (access_permissions(w->viewer, name) & w->permissions) != 0 ||
         access_allows(w->broker->state, w->viewer, (const char *)name.data, w->permissions))
         return NULL;

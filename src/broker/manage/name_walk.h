@@ -46,7 +46,7 @@ struct name_walk {
     uint8_t permissions;
     bool omits_topics;
     bool omits_reserved;
-    bool omits_hosts; /* If set, the walk has only the names of the default host. */
+    const struct slice *only_host; /* Unless it is NULL, the walk omits the other virtual hosts. */
     /* The current entry. Before the first step, the caller may set the name and the part after
      * which the walk starts. */
     struct name_entry at;

@@ -74,6 +74,7 @@ poll_cluster(struct top *t)
     t->is_overview = reply_u64(&t->status.fields, "queues") > LISTED_MAX;
     if (code == CTL_DONE)
         code = control_request(&plain, WORDS("cluster", "members"), &t->members);
+    plain.given[OPTION_VHOST] = t->o->given[OPTION_VHOST];
     if (code == CTL_DONE)
         code = control_request(&plain,
                                t->is_overview ? WORDS("overview", "show") : WORDS("queue", "list"),

@@ -131,8 +131,8 @@ mix_access(uint64_t h, const struct record_access *access)
 static uint64_t
 mix_policy(uint64_t h, const struct record_policy *f)
 {
-    h = digest_mix(h,
-                   (uint64_t)f->kind << 40 | (uint64_t)f->apply_to << 32 | (uint32_t)f->priority);
+    h = digest_mix(h, (uint64_t)f->has_slash << 48 | (uint64_t)f->kind << 40 |
+                          (uint64_t)f->apply_to << 32 | (uint32_t)f->priority);
     h = digest_mix_bytes(digest_mix_bytes(h, f->host), f->name);
     return digest_mix_bytes(digest_mix_bytes(h, f->pattern), f->definition);
 }

@@ -1,9 +1,11 @@
 // Tests that virtual hosts are separate for AMQP 0-9-1 clients and access keys, and that the other interfaces reach them.
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, afterEach, before, test } from "node:test";
 import { Api } from "../lib/api.mjs";
-import { Client, Cluster, until } from "../lib/harness.mjs";
+import { Client, Cluster, program, until } from "../lib/harness.mjs";
 import { HttpConnection, outcome, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
 import { closeAll, connect, consume, get, openChannel, publish } from "./support.mjs";
 
@@ -200,4 +202,115 @@ test("a restore keeps a queue in its host, and a copy belongs to the host of its
   assert.equal(`${(await get(await channel("new"), "copy")).content}`, "kept");
   ch.reject(await get(ch, "a:b", { noAck: false }), false);
   assert.equal(`${(await get(ch, "failed")).content}`, "kept");
+});
+
+test("--vhost applies to every name of a command", async () => {
+  const inTools = (...words) => ctl(...words, "--vhost", "tools");
+  const ch = await declare("tools", "a:b");
+  for (const vhost of ["/", "tools"])
+    for (const name of ["work", "failed"]) await admin.ok("queue/declare", { name, vhost });
+  inTools("queue", "set", "work", "dead-letter-queue=failed");
+  assert.equal(inTools("queue", "show", "tools~work").settings["dead-letter-queue"], "tools~failed");
+  inTools("topic", "create", "news");
+  inTools("subscription", "bind", "work", "--topic", "news");
+  inTools("pub", "--topic", "news", "first");
+  const key = join(cluster.dir, "tools.key");
+  writeFileSync(key, JSON.stringify(keyFor("tools", "tools~*:publish")));
+  const remote = ["--url", node.admin, "--ca", cluster.info.ca, "--key-file", key, "--vhost", "/tools"];
+  execFileSync(program("ctl", "holdfastctl"), ["pub", "a:b", "second", ...remote]);
+  await until(() => inTools("msg", "list", "work").messages.length === 1);
+  inTools("msg", "move", "work", "--to", "a:b");
+  const file = join(cluster.dir, "tools.backup");
+  inTools("backup", file, "--queue", "a:b");
+  inTools("queue", "restore", "a:b", file, "--as", "copy");
+  for (const name of ["a:b", "copy"]) assert.equal((await ch.checkQueue(name)).messageCount, 2);
+  assert.deepEqual([messagesIn("work"), messagesIn("failed")], [0, 0]);
+
+  assert.throws(() => inTools("msg", "purge", "--yes"), /requires the name/);
+  assert.throws(() => inTools("queue", "create", "c:d"), /not a valid name/);
+  assert.throws(() => ctl("queue", "create", "tools~new", "--vhost", "/"), /not a valid name/);
+  assert.throws(() => ctl("queue", "delete", "tools~work", "--vhost", "/", "--yes"), /no queue/);
+  assert.throws(() => ctl("exchange", "create", "tools~x"), /select its host with --vhost/);
+  assert.throws(() => ctl("queue", "list", "--vhost", "a~b"), /invalid --vhost/);
+});
+
+test("--vhost restricts a list to one host, on every page", async () => {
+  for (const host of ["/", "list", "list.eu", "lists"]) {
+    const ch = await channel(host);
+    await ch.assertExchange("list-x", "fanout");
+    for (const name of ["list-a", "list-b", "listz"]) {
+      await ch.assertQueue(name);
+      await ch.bindQueue(name, "list-x", "");
+    }
+  }
+  const hostsIn = (rows) => rows.map((row) => row.vhost);
+  for (const vhost of ["/", "list"]) {
+    const list = (noun, ...more) => ctl(noun, "list", "--vhost", vhost, "--prefix", "list", ...more);
+    assert.deepEqual(hostsIn(list("queue").queues), [vhost, vhost, vhost]);
+    assert.deepEqual(hostsIn(list("exchange").exchanges), [vhost]);
+    assert.deepEqual(hostsIn(list("binding").bindings), [vhost, vhost, vhost]);
+    assert.equal(list("subscription").subscriptions.length, 3);
+    const { next } = await admin.ok("queue/list", { vhost, prefix: "list", count: 2 });
+    for (const after of [next, "list-b"])
+      assert.deepEqual(
+        list("queue", "--after", after).queues.map((row) => row.original_name),
+        ["listz"],
+      );
+  }
+  const overview = await until(async () => {
+    const reply = await admin.ok("overview/show", { vhost: "list" });
+    return reply.vhosts.includes("lists") && reply;
+  });
+  assert.deepEqual(hostsIn(overview.queues), ["list", "list", "list"]);
+});
+
+test("--vhost lists both the queues and the topics of a host, wherever its name sorts", () => {
+  const hosts = ["alpha", "topics", "zoo"];
+  for (const host of hosts)
+    for (const noun of ["queue", "topic"]) {
+      ctl(noun, "create", "timed", "--vhost", host);
+      ctl("schedule", "create", "s", `--${noun}`, "timed", "--every", "1h", "--body", "x", "--vhost", host);
+    }
+  for (const host of hosts) {
+    const list = (...more) => ctl("schedule", "list", "--vhost", host, ...more).schedules;
+    const targets = list().map((row) => row.queue);
+    assert.deepEqual(targets.sort(), [`${host}~timed`, `topics/${host}~timed`].sort());
+    assert.equal(list("--topic", "timed").length, 1);
+  }
+});
+
+test("the management API and definitions report a host as it was created, and refuse its second spelling", async () => {
+  async function ask(method, path, fields) {
+    const { status, body } = await admin.fetch(method, `/api/${path}`, { body: JSON.stringify(fields) });
+    return method === "GET" ? JSON.parse(body) : status;
+  }
+  assert.deepEqual([await ask("PUT", "vhosts/%2Fslash"), await ask("PUT", "vhosts/bare")], [201, 201]);
+  assert.deepEqual([await ask("PUT", "vhosts/slash"), await ask("PUT", "vhosts/%2Fbare")], [400, 400]);
+  assert.equal(await ask("PUT", "vhosts/%2Fslash", { default_queue_type: "quorum" }), 204);
+  await ask("PUT", "policies/%2Fslash/p", { pattern: "^q", definition: { "max-length": 9 } });
+  const ch = await declare("slash", "q");
+  await ch.bindQueue("q", "amq.topic", "#");
+  await consume(ch, "q");
+  for (const list of ["queues", "exchanges", "bindings", "policies"])
+    for (const host of ["slash", "%2Fslash"])
+      assert.deepEqual(new Set((await ask("GET", `${list}/${host}`)).map((row) => row.vhost)), new Set(["/slash"]));
+  assert.equal((await ask("GET", "vhosts/%2Fslash/connections"))[0].vhost, "/slash");
+  assert.equal((await ask("GET", "consumers/%2Fslash"))[0].queue.vhost, "/slash");
+
+  const file = join(cluster.dir, "hosts.json");
+  const { vhosts } = ctl("definitions", "export");
+  writeFileSync(file, JSON.stringify({ vhosts }));
+  ctl("vhost", "delete", "slash");
+  ctl("definitions", "apply", file);
+  await cluster.command("stop", "1");
+  await cluster.command("start", "1");
+  const names = (await ask("GET", "vhosts")).map(({ name }) => name);
+  assert.deepEqual(
+    names.filter((name) => /slash|bare/.test(name)),
+    ["bare", "/slash"],
+  );
+  for (const spellings of [["slash"], ["twin", "/twin"]]) {
+    writeFileSync(file, JSON.stringify({ rabbit_version: "4.2.0", vhosts: spellings.map((name) => ({ name })) }));
+    assert.throws(() => ctl("definitions", "apply", file), /another spelling|the same vhost/);
+  }
 });

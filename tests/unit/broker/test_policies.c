@@ -79,7 +79,8 @@ set_policy(const char *name, struct sample p)
                                     TEXT(""),
                                     TEXT(name),
                                     TEXT(p.pattern != NULL ? p.pattern : "q"),
-                                    p.keys != NULL ? object_of(p.keys, text) : TEXT("")};
+                                    p.keys != NULL ? object_of(p.keys, text) : TEXT(""),
+                                    0};
     ck_assert_uint_eq(policies_set(w.b, &f), 0);
 }
 

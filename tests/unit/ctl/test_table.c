@@ -114,7 +114,7 @@ START_TEST(a_command_accepts_its_own_options_and_those_of_its_transports)
         if (command_option(command_def_find("queue", "create"), id, SCOPE_CLI, NULL))
             (void)snprintf(names + strlen(names), sizeof names - strlen(names), " %s",
                            option_info(id)->name);
-    ck_assert_str_eq(names, " json socket timeout url key-file ca host context tier help");
+    ck_assert_str_eq(names, " json socket timeout url key-file ca host context vhost tier logins help");
 }
 END_TEST
 
@@ -128,7 +128,7 @@ static const struct {
     {SCOPE_SERVER, "queue show -- --odd-name", ""},
     {SCOPE_SERVER, "queue show", "usage: queue show NAME"},
     {SCOPE_SERVER, "queue set a", "usage: queue set NAME SETTING=VALUE..."},
-    {SCOPE_SERVER, "consumer end 1 2", "usage: consumer end NUMBER [--queue NAME] [--force]"},
+    {SCOPE_SERVER, "consumer end 1 2", "usage: consumer end NUMBER [--vhost HOST] [--queue NAME] [--force]"},
     {SCOPE_SERVER, "consumer end 0", "NUMBER takes an integer from 1 to"},
     {SCOPE_SERVER, "login rotate owner", "ROLE takes publisher|subscriber|admin"},
     {SCOPE_SERVER, "queue list --all", "queue list does not take --all"},

@@ -391,10 +391,14 @@ rig_sample(enum record_type type)
     } else if (type == RECORD_BACKUP_STATUS) {
         record.backup = (struct backup_status){9000, 7000, 5000};
     } else if (type == RECORD_POLICY_SET) {
-        record.policy = (struct record_policy){
-            POLICY_OF_USER,          APPLY_TO_QUEUES,      -3,
-            slice_from_text("shop"), slice_from_text("p"), slice_from_text("^a"),
-            slice_from_text("{}")};
+        record.policy = (struct record_policy){POLICY_OF_USER,
+                                               APPLY_TO_QUEUES,
+                                               -3,
+                                               slice_from_text("shop"),
+                                               slice_from_text("p"),
+                                               slice_from_text("^a"),
+                                               slice_from_text("{}"),
+                                               0};
     } else if (type == RECORD_TIME_OFFSET) {
         record.time_offset.ms = 40000;
     } else if (type == RECORD_FORMAT_VERSION) {

@@ -24,6 +24,8 @@ put_row_cb(struct command *command, struct json_writer *w, const struct record_p
     json_put_text(w, "name", is_host ? virtual_host_text(f->host) : f->name);
     json_put_bool(w, "removable", caller_may_change_policy(command, f));
     json_object_begin(w, "definition");
+    if (f->has_slash)
+        json_put_string(w, "name", policy_spell_host(command_state(command), f->host, true).text);
     policy_put_definition(w, f);
     json_object_end(w);
     json_object_end(w);
@@ -157,11 +159,30 @@ define_policy(struct item *item, struct record_policy *f, struct bytes *storage)
     return store(item, f, in.definition);
 }
 
+/* Reads the member "name", which has the spelling for a new host. A stored host keeps its own. */
+static bool
+read_spelling(struct item *item, const struct stored_policy *old, struct record_policy *f)
+{
+    const char *name = text_of(item, "name");
+    struct slice host;
+    f->has_slash =
+        old != NULL ? old->fields.has_slash : name != NULL && name[0] == '/' && f->host.size > 0;
+    if (name == NULL)
+        return true;
+    if (!virtual_host_parse(slice_from_text(name), &host) || !slice_equal(host, f->host))
+        return item_fail(item, EXIT_USAGE,
+                         "\"name\" must be the vhost's name, with or without a slash");
+    return host.size == 0 || f->has_slash == (name[0] == '/') ||
+           item_fail(item, EXIT_REFUSED,
+                     "the vhost '%s' exists, and '%s' is another spelling of it",
+                     policy_spell_host(item->state, host, false).text, name);
+}
+
 /* RabbitMQ's export names all its hosts, which is no reason to need a permission on them. */
 static bool
 define_host(struct item *item, struct record_policy *f)
 {
-    static const char *const members[] = {"default_queue_type", NULL};
+    static const char *const members[] = {"default_queue_type", "name", NULL};
     const char *type = text_of(item, members[0]);
     if (!item_check_members(item, item->definition, members))
         return false;
@@ -169,6 +190,8 @@ define_host(struct item *item, struct record_policy *f)
         return item_fail(item, EXIT_USAGE, "\"default_queue_type\" must be classic or quorum");
     const struct stored_policy *old = find_old(item, f);
     f->definition = slice_from_text(type != NULL ? type : "classic");
+    if (!read_spelling(item, old, f))
+        return false;
     if (item->is_foreign && !slice_equal_text(f->definition, "quorum") &&
         ((type == NULL && old != NULL) || !caller_has_host(item->command, ACCESS_ADMIN, f->host)))
         return true;

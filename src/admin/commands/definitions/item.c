@@ -78,8 +78,8 @@ item_check_open(struct item *item, const struct queue *q)
 static bool
 is_member(const struct command_def *def, enum option_id id, struct parameter *ret_option)
 {
-    return id != OPTION_QUEUE && id != OPTION_TOPIC && id != OPTION_FROM && id != OPTION_FORCE &&
-           id != OPTION_ATTRIBUTE && id != OPTION_ATTRIBUTES &&
+    return id != OPTION_QUEUE && id != OPTION_TOPIC && id != OPTION_VHOST && id != OPTION_FROM &&
+           id != OPTION_FORCE && id != OPTION_ATTRIBUTE && id != OPTION_ATTRIBUTES &&
            command_option(def, id, SCOPE_SERVER, ret_option);
 }
 

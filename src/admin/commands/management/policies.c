@@ -41,7 +41,7 @@ view_policies(struct view *v)
         work_charge(v->broker, WORK_VISIT_STEPS);
         if (f->kind == kind_of(v) && (!v->has_host || slice_equal(f->host, v->host)) &&
             caller_has_host(v->command, ACCESS_TO_SEE, f->host) && view_begin_row(v, f->name)) {
-            policy_put_members(&v->w, f);
+            policy_put_members(&v->w, f, view_spell_host(v, f->host));
             view_end_object(v);
         }
         (*listed)++;
@@ -61,7 +61,7 @@ view_policy(struct view *v)
         return;
     }
     view_begin_object(v);
-    policy_put_members(&v->w, &p->fields);
+    policy_put_members(&v->w, &p->fields, view_spell_host(v, v->host));
     view_end_object(v);
 }
 
@@ -78,7 +78,8 @@ names_of(struct view *v)
 {
     struct names n;
     struct slice name = v->args[0];
-    (void)snprintf(n.host, sizeof n.host, "/%.*s", (int)v->host.size, (const char *)v->host.data);
+    (void)snprintf(n.host, sizeof n.host, "%s%.*s", v->has_slash ? "/" : "", (int)v->host.size,
+                   (const char *)v->host.data);
     (void)snprintf(n.policy, sizeof n.policy, "%.*s", (int)name.size, (const char *)name.data);
     if (strlen(n.policy) != name.size || !utf8_is_valid(name))
         view_fail(v, EXIT_USAGE, "the name of a policy must be UTF-8 without a NUL byte");
@@ -155,7 +156,13 @@ view_set_host(struct view *v)
     const char *type = view_read_text(v, "default_queue_type", "");
     if (type[0] == '\0' || strcmp(type, "undefined") == 0)
         type = "classic";
-    change(v, (const char *[]){"vhost", "set", "--default-queue-type", type, names.host, NULL});
+    const struct host_spelling created = view_spell_host(v, v->host);
+    if (v->result == NULL && strcmp(created.text, names.host) != 0)
+        view_fail(v, EXIT_REFUSED,
+                  "the vhost '%s' exists, and '%s' is another spelling of it: choose another name",
+                  created.text, names.host);
+    change(v,
+           (const char *[]){"vhost", "set", "--default-queue-type", type, "--", names.host, NULL});
 }
 
 /* RabbitMQ would delete everything in the host. The clients of other protocols can use its queues
@@ -170,5 +177,5 @@ view_delete_host(struct view *v)
     if (v->result == NULL && (has_objects || policy_next_of(v->state, v->host, NULL) != NULL))
         view_fail(v, EXIT_REFUSED,
                   "the vhost is not empty: first delete its queues, exchanges and policies");
-    change(v, (const char *[]){"vhost", "delete", names.host, NULL});
+    change(v, (const char *[]){"vhost", "delete", "--", names.host, NULL});
 }

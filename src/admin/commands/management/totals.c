@@ -283,7 +283,7 @@ view_hosts(struct view *v)
         return;
     for (const struct host_row *row = h->rows; row < h->rows + h->count; row++) {
         memcpy(v->at.name, row->name, sizeof row->name);
-        if (!view_begin_row(v, slice_from_text(row->name + (row->name[1] != '\0'))))
+        if (!view_begin_row(v, slice_from_text(view_spell_host(v, host_of(row)).text)))
             continue;
         put_row(v, row);
         view_end_object(v);

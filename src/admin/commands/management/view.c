@@ -58,10 +58,16 @@ view_require_cluster(struct view *v)
            view_fail(v, EXIT_DENIED, "the request requires the monitor permission on *");
 }
 
+struct host_spelling
+view_spell_host(const struct view *v, struct slice host)
+{
+    return policy_spell_host(v->state, host, v->has_slash && slice_equal(host, v->host));
+}
+
 void
 view_put_host(struct view *v, const char *key, struct slice host)
 {
-    json_put_text(&v->w, key, host.size > 0 ? host : slice_from_text("/"));
+    json_put_string(&v->w, key, view_spell_host(v, host).text);
 }
 
 bool
@@ -335,7 +341,9 @@ read_path(struct view *v, const struct route *route, const char *method, struct 
     }
     v->is_to_exchange = route->flag == ROUTE_TO_EXCHANGE;
     v->is_of_operator = route->flag == ROUTE_OF_OPERATOR;
-    if (!virtual_host_parse(v->has_host ? decode(v, v->host, false) : slice_of("", 0), &v->host))
+    const struct slice host = v->has_host ? decode(v, v->host, false) : slice_of("", 0);
+    v->has_slash = slice_begins_with(host, "/");
+    if (!virtual_host_parse(host, &v->host))
         view_fail(v, exit, VIRTUAL_HOST_RULE);
     for (size_t i = 0; i < VIEW_ARGS_MAX; i++) {
         v->args[i] = decode(v, v->args[i], false);

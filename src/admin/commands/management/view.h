@@ -22,6 +22,7 @@
 #include "admin/socket.h"
 #include "base/json/json_tree.h"
 #include "base/text/virtual_host.h"
+#include "diagnostics/policies.h"
 
 #define VIEW_ARGS_MAX   3
 #define NODE_NAME_BYTES 40
@@ -63,6 +64,7 @@ struct view {
     /* The decoded variables of the path. */
     bool has_host;
     struct slice host; /* Empty for "/", and if the path has no host. */
+    bool has_slash;    /* True if the path spells its host with a leading slash. */
     struct slice args[VIEW_ARGS_MAX];
     bool is_to_exchange; /* True if the path names an exchange as the destination of bindings. */
     bool is_of_operator; /* True if the path concerns operator policies. */
@@ -124,7 +126,9 @@ void view_begin_object(struct view *v);
 /* Completes a row or an object, and charges its bytes. */
 void view_end_object(struct view *v);
 
-/* Writes the name of a host, which is "/" if `host` is empty. */
+/* Returns the name of a host as it was created. A host that is not stored has the path's spelling. */
+struct host_spelling view_spell_host(const struct view *v, struct slice host);
+/* Writes that name as a member. */
 void view_put_host(struct view *v, const char *key, struct slice host);
 /* Returns the string in a member of the body, or `absent` if the member is missing or null. Fails the
  * request if it has another type. Defined in changes.c. */

@@ -101,7 +101,7 @@ put_host(struct definitions *file,
         definitions_skip(file, SKIP_IS_HARMLESS, "vhost", entry, VIRTUAL_HOST_RULE);
         return;
     }
-    json_object_begin(w, name);
+    json_object_begin(w, (const char *)virtual_host_text(host).data);
     json_put_string(w, "name", name);
     if (default_type_in(entry) != NULL)
         json_put_string(w, "default_queue_type", default_type_in(entry));

@@ -1,0 +1,27 @@
+// The filter by virtual host, which the lists of queues, topics and policies share.
+import { connection } from "./connection.js";
+import { h } from "./dom.js";
+import { refresh } from "./screen.js";
+
+let chosen = "";
+
+/** Returns the chosen host, or undefined if the lists show all hosts. */
+export const chosenHost = () => chosen || undefined;
+
+/** Returns true if anything is outside the default host. Otherwise the console does not mention hosts. */
+export const hasHosts = () => chosen !== "" || connection.overview?.vhosts?.length > 0;
+
+/** Returns the menu of hosts. `onchange` runs after a new choice. */
+export function hostFilter(onchange = refresh) {
+  if (!hasHosts()) return false;
+  function choose(event) {
+    chosen = event.target.value;
+    onchange();
+  }
+  const hosts = new Set(["", "/", ...(connection.overview?.vhosts ?? []), chosen]);
+  return h(
+    "select.hosts",
+    { "aria-label": "Virtual host", onchange: choose },
+    [...hosts].map((host) => h("option", { value: host, selected: host === chosen }, host || "All virtual hosts")),
+  );
+}
