@@ -34,8 +34,6 @@ print_default(const char *field, enum setting_id id, uint64_t value)
         printf("\"%s\": \"%.*s\", ", field, (int)word.size, (const char *)word.data);
     else if (id == SETTING_DEAD_LETTER_QUEUE)
         print_text(field, "");
-    else if (value < setting_info(id)->min)
-        print_text(field, "computed");
     else
         print_number(field, setting_info(id)->name, value);
 }
@@ -46,7 +44,7 @@ print_values(enum setting_id id)
 {
     const struct setting_info *info = setting_info(id);
     uint64_t min = info->min, max = info->max;
-    printf("\"words\": \"");
+    printf("\"words\": \"%s", info->has_auto ? "auto " : "");
     for (uint64_t value = info->min; value <= info->max && value <= MAX_PRIORITY_QUORUM; value++) {
         struct slice word = setting_value_name(id, value);
         if (word.size == 0)

@@ -69,7 +69,7 @@ broker_new(struct state *state, const struct broker_options *options)
     memory_init(&b->memory, options->messages_bytes);
     outcomes_set_budget(state, options->messages_bytes);
     clock_init(&b->clock, options->seed, options->random_cb, options->random_ctx);
-    settings_defaults(TIER_STANDARD, 0, b->queue_settings);
+    settings_defaults(TIER_STANDARD, b->queue_settings);
     batches_init(&b->batches);
     b->router = router_new(b);
     map_init(&b->clients);
@@ -109,6 +109,12 @@ broker_free(struct broker *b)
     map_fini(&b->pollers.table);
     scheduler_fini(&b->scheduler);
     mem_free(b);
+}
+
+void
+broker_set_node_memory(struct broker *b, uint64_t limit_bytes)
+{
+    b->node_memory_bytes = limit_bytes;
 }
 
 void

@@ -145,6 +145,8 @@ broker_create_queue(struct broker *b, const struct queue_spec *spec, uint64_t *r
  * values. The initial defaults are those of the standard tier on the smallest
  * machine. */
 void broker_set_queue_settings(struct broker *b, const uint64_t *settings);
+/* Sets the memory limit of the node, on which an automatic max-tasks depends. It is initially 0. */
+void broker_set_node_memory(struct broker *b, uint64_t limit_bytes);
 /* Deletes a queue and closes its connections. Deleting a subscription also deletes its
  * NAME.dlq. Returns ST_NOTLEADER, ST_NOTFOUND, or ST_CONFLICT for a subscription's
  * NAME.dlq or a topic that has subscriptions. */

@@ -117,7 +117,7 @@ consumer_limit(struct problem_text *s, const struct problem_subject *of)
     if (is_setting)
         advise(s, of,
                " To remove the limit, run 'holdfastctl queue set NAME "
-               "max-subscriber-capacity=1024' and restart the consumer.");
+               "max-subscriber-capacity=auto' and restart the consumer.");
 }
 
 /* Explains why a queue's messages are not being consumed, if delivery is paused,
@@ -261,7 +261,8 @@ put_size_cause(struct problem_text *s, const struct problem_subject *of, const s
     if (of->queue->rejection_code == FAILURE_BODY_SIZE) {
         bytes_put_text(&s->cause, "It exceeded max-message-bytes");
         if (q != NULL)
-            bytes_printf(&s->cause, "=%" PRIu64, q->settings[SETTING_MAX_MESSAGE_BYTES]);
+            bytes_printf(&s->cause, "=%" PRIu64,
+                         setting_effective(q->settings, SETTING_MAX_MESSAGE_BYTES));
         bytes_put_text(&s->cause, ", or 1 MiB if it was not published over AMQP.");
         advise(s, of,
                "Compress such messages, or store their content elsewhere and send a reference.");

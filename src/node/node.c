@@ -22,7 +22,7 @@ node_wall_ms(void)
 void
 node_queue_settings(const struct node *n, enum queue_tier tier, uint64_t *ret_settings)
 {
-    settings_defaults(tier, n->memory.limit_bytes, ret_settings);
+    settings_defaults(tier, ret_settings);
     for (unsigned i = 0; i < SETTING_COUNT; i++)
         if (n->config->has_setting[i])
             ret_settings[i] = n->config->settings[i];

@@ -25,7 +25,7 @@ set_queue(struct node *n, const struct queue *q)
         .max_message_bytes = clamp_u32(q->settings[SETTING_MAX_WS_MSG_LEN]),
         .login_timeout_secs = clamp_u32(q->settings[SETTING_NO_REPLY_TIMEOUT_SECS]),
         .max_write_queue_bytes = clamp_u32(q->settings[SETTING_MAX_WRITE_QUEUE_BYTES]),
-        .max_connections = clamp_u32(q->settings[SETTING_MAX_TASKS]),
+        .max_connections = clamp_u32(setting_max_tasks(q->settings, n->memory.limit_bytes)),
         .message_timeout_secs = clamp_u32(q->settings[SETTING_MESSAGE_TIMEOUT_SECS]),
     };
     memcpy(out.name, q->name, strlen(q->name) + 1);

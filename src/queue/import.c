@@ -125,7 +125,7 @@ settings_are_valid(const uint64_t *settings)
          * defines. A queue can have such a value, because the defaults in the
          * configuration file may be below a setting's usual minimum. */
         uint64_t min = id < SETTING_BASE_COUNT && info->min > 1 ? 1 : info->min;
-        if (settings[id] < min || settings[id] > setting_hard_max(id))
+        if (setting_effective(settings, id) < min || settings[id] > setting_hard_max(id))
             return false;
     }
     return true;

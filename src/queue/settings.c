@@ -1,8 +1,7 @@
 /* Builds the table of queue settings from settings.def, and parses and encodes their values.
  *
  * src/broker checks a setcfg request against min and max, and the protocols format
- * values for clients. The default of max-tasks depends on memory. It is computed once and
- * stored when the queue is created, so nodes of different sizes have the same settings. */
+ * values for clients. */
 #include "queue/settings.h"
 
 #include "base/limits.h"
@@ -136,7 +135,8 @@ setting_find(struct slice name)
 struct slice
 setting_value_name(enum setting_id id, uint64_t value)
 {
-    if (id == SETTING_MAX_DELIVERIES && value == MAX_DELIVERIES_AUTO)
+    if ((id == SETTING_MAX_DELIVERIES && value == MAX_DELIVERIES_AUTO) ||
+        (table[id].has_auto && value == SETTING_AUTO))
         return slice_from_text("auto");
     if (id == SETTING_MAX_PRIORITY && value == MAX_PRIORITY_QUORUM)
         return slice_from_text("quorum");
@@ -151,6 +151,10 @@ setting_parse(enum setting_id id, struct slice text, uint64_t *ret_value)
     uint64_t value = 0;
     if (setting_is_rate(id))
         return rate_parse(text, ret_value) ? ST_OK : ST_INVALID;
+    if (table[id].has_auto && slice_equal_text(text, "auto")) {
+        *ret_value = SETTING_AUTO;
+        return ST_OK;
+    }
     if (setting_is_unlimited(id, table[id].max) &&
         slice_equal(text, slice_from_text(SETTING_UNLIMITED))) {
         value = table[id].max;
@@ -198,7 +202,9 @@ setting_describe(enum setting_id id, char ret_text[SETTING_RANGE_BYTES])
         (void)snprintf(
             ret_text, SETTING_RANGE_BYTES, "not %s%s",
             quantity_describe(table[id].min, table[id].max, quantity_unit_of(table[id].name)).text,
-            setting_is_unlimited(id, table[id].max) ? " or '" SETTING_UNLIMITED "'" : "");
+            setting_is_unlimited(id, table[id].max) ? " or '" SETTING_UNLIMITED "'"
+            : table[id].has_auto                    ? " or 'auto'"
+                                                    : "");
         return;
     }
     for (uint64_t i = 0; i <= table[id].max; i++) {
@@ -215,13 +221,24 @@ setting_default(enum queue_tier tier, enum setting_id id)
 }
 
 void
-settings_defaults(enum queue_tier tier, uint64_t memory_bytes, uint64_t *ret_values)
+settings_defaults(enum queue_tier tier, uint64_t *ret_values)
 {
     for (unsigned id = 0; id < SETTING_COUNT; id++)
         ret_values[id] = setting_default(tier, id);
-    if (tier != TIER_DEV)
-        ret_values[SETTING_MAX_TASKS] =
-            clamp_u64(memory_bytes / TASK_MEMORY_BYTES, TASKS_MIN, TASKS_MAX);
+}
+
+uint64_t
+setting_effective(const uint64_t *values, enum setting_id id)
+{
+    return values[id] == SETTING_AUTO && table[id].has_auto ? table[id].max : values[id];
+}
+
+uint64_t
+setting_max_tasks(const uint64_t *values, uint64_t memory_bytes)
+{
+    return values[SETTING_MAX_TASKS] != SETTING_AUTO
+               ? values[SETTING_MAX_TASKS]
+               : clamp_u64(memory_bytes / TASK_MEMORY_BYTES, TASKS_MIN, TASKS_MAX);
 }
 
 void
@@ -244,7 +261,7 @@ settings_get(struct reader *r, enum queue_tier tier, uint64_t *ret_values)
 {
     unsigned count = read_u8(r);
     unsigned min_id = 0;
-    settings_defaults(tier, 0, ret_values);
+    settings_defaults(tier, ret_values);
     for (unsigned i = 0; i < count; i++) {
         uint8_t id = read_u8(r);
         uint64_t value = read_varint(r);

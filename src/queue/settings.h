@@ -21,6 +21,8 @@ enum setting_id {
 
 /* The maximum of a limit for which 0 is an ordinary value. It must be a power of two. */
 #define SETTING_NO_LIMIT    ((uint64_t)1 << 46)
+/* The value of a setting with has_auto that follows the running release and machine. */
+#define SETTING_AUTO        0
 /* The max-priority that selects the order of RabbitMQ's quorum queues (queue/message/waiting.h). */
 #define MAX_PRIORITY_QUORUM 256
 /* The max-priority with which messages keep the priority that they were published with. */
@@ -160,15 +162,15 @@ struct setting_info {
      * setting is read-only. */
     uint64_t min;
     uint64_t max;
-    /* The defaults for queues of the standard and dev tiers, or 0 if the default
-     * depends on the machine's memory. A queue that was stored before the setting
-     * existed also gets this default, so the value must never change. */
+    /* The defaults for queues of the standard and dev tiers. A queue that was stored before the
+     * setting existed also gets this default, so the value must never change. */
     uint64_t standard;
     uint64_t dev;
     /* True if holdfast.conf cannot change the default. A default from there also applies to topics,
      * subscriptions and dead-letter queues. */
     bool is_per_queue;
     bool max_is_unlimited; /* True if max sets no limit, and is written as SETTING_UNLIMITED. */
+    bool has_auto;         /* True if SETTING_AUTO is valid. Use setting_effective() for it. */
     bool is_rate;          /* True if the value is an encoded rate (base/text/rate.h). */
     const char *words[SETTING_WORDS_MAX]; /* The names of enumerated values, indexed by value. */
     /* The explanation in the console, in "queue explain" and in docs/reference/settings.md, in
@@ -218,17 +220,23 @@ uint64_t setting_hard_max(enum setting_id id);
 enum setting_id setting_find(struct slice name);
 /* Returns setting_info.standard or setting_info.dev. */
 uint64_t setting_default(enum queue_tier tier, enum setting_id id);
-/* Stores in ret_values the SETTING_COUNT defaults for a new queue on a machine with
- * memory_bytes of memory. Only max-tasks depends on the memory. It is the memory divided by
- * 64 KiB, from 1,000 to 100,000. On the dev tier it is 100. */
-void settings_defaults(enum queue_tier tier, uint64_t memory_bytes, uint64_t *ret_values);
+/* Stores in ret_values the SETTING_COUNT defaults for a new queue. */
+void settings_defaults(enum queue_tier tier, uint64_t *ret_values);
+
+/* Returns the number that a stored value stands for. SETTING_AUTO stands for the setting's maximum in
+ * this release. For max-tasks, use setting_max_tasks() instead. */
+uint64_t setting_effective(const uint64_t *values, enum setting_id id);
+/* Returns the max-tasks that applies on a node with memory_bytes of memory. For SETTING_AUTO, that is
+ * the memory divided by 64 KiB, from 1,000 to 100,000. The nodes can differ in this result, so the
+ * replicated state must not depend on it. */
+uint64_t setting_max_tasks(const uint64_t *values, uint64_t memory_bytes);
 
 /* Appends the settings of a queue as records and snapshots store them: a count, then pairs of id
  * and value in ascending order of id. Omits a setting that was added after the first format
  * version while it has its default. */
 void settings_put(struct bytes *out, enum queue_tier tier, const uint64_t *values);
 /* Decodes the output of settings_put() into SETTING_COUNT values. A missing setting gets
- * the default of a node with minimal memory, so data stays readable when a later release
+ * its default, so data stays readable when a later release
  * adds a setting. Returns ST_VERSION for an id that r->version lacks, and ST_CORRUPT if the
  * input is truncated or out of order. */
 enum status settings_get(struct reader *r, enum queue_tier tier, uint64_t *ret_values) MUST_USE;

@@ -306,6 +306,7 @@ open_replica(struct node *n)
     uint64_t settings[SETTING_COUNT];
     node_queue_settings(n, TIER_STANDARD, settings);
     broker_set_queue_settings(replica_broker(n->replica), settings);
+    broker_set_node_memory(replica_broker(n->replica), n->memory.limit_bytes);
     node_begin_replay(n);
     node_begin_bootstrap(n);
     return ST_OK;

@@ -31,7 +31,7 @@ create_queue(struct state *s, uint8_t key_mode)
 {
     struct record create = {.type = RECORD_QUEUE_CREATE, .queue = 1};
     create.create.name = slice_from_text("q");
-    settings_defaults(TIER_STANDARD, 0, create.create.settings);
+    settings_defaults(TIER_STANDARD, create.create.settings);
     create.create.settings[SETTING_KEY_MODE] = key_mode % (KEY_MODE_FAIR + 1);
     state_apply_record(s, &create, 1);
     struct queue *q = state_queue(s, 1);

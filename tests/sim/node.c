@@ -352,7 +352,7 @@ create_queue(struct sim *s, struct sim_node *n)
             s->has_queue = true;
         return;
     }
-    settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
+    settings_defaults(TIER_STANDARD, spec.settings);
     spec.settings[SETTING_SAVED_SESSION_TIMEOUT_SECS] = SIM_SAVED_SECS;
     /* The checker expects a dead letter only after a client's request. */
     spec.settings[SETTING_MAX_DELIVERIES] = SETTING_NO_LIMIT;

@@ -435,6 +435,11 @@ put_setting(const struct command *command,
     } else if (setting_rule(id) != NULL) {
         json_put_string(w, "value", shown.text);
         json_put_string(w, "range", setting_rule(id));
+    } else if (info->has_auto) {
+        char range[SETTING_RANGE_BYTES];
+        setting_describe(id, range);
+        json_put_string(w, "value", shown.text);
+        json_put_string(w, "range", range + strlen("not "));
     } else if (setting_value_name(id, value).size > 0) {
         json_put_string(w, "value", shown.text);
         json_array_begin(w, "words");

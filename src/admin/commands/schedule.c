@@ -357,7 +357,7 @@ read_definition(struct command *command, const uint64_t *settings, struct schedu
         d->skips_overlap = strcmp(o->overlap, "skip") == 0;
     if (!read_attributes(command, d))
         return false;
-    if (schedule_message_counted_bytes(d) > settings[SETTING_MAX_MESSAGE_BYTES])
+    if (schedule_message_counted_bytes(d) > setting_effective(settings, SETTING_MAX_MESSAGE_BYTES))
         command_fail_code(command, FAILURE_BODY_SIZE);
     else if (!labels_are_valid(&(struct labels){.kind = d->kind, .subject = d->subject}))
         command_fail_code(command, FAILURE_LABELS);

@@ -267,7 +267,7 @@ put_note(
                      "\nthe queue's messages use %llu bytes: nothing is removed, but "
                      "publishes are rejected (%d) until usage is below the limit",
                      (unsigned long long)q->counts.memory_bytes, FAILURE_QUEUE_MEMORY);
-    else if (id == SETTING_MAX_TASKS && tasks >= value)
+    else if (id == SETTING_MAX_TASKS && value != SETTING_AUTO && tasks >= value)
         bytes_printf(out,
                      "\nthe queue has %llu connection%s: none is closed, but new logins "
                      "are rejected until there are fewer than %llu",

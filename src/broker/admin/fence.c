@@ -429,7 +429,7 @@ static void
 create_placeholder(struct broker *b, const char *name, const struct queue_fence *fence)
 {
     struct queue_spec spec = {.name = slice_from_text(name), .tier = TIER_STANDARD};
-    settings_defaults(spec.tier, 0, spec.settings);
+    settings_defaults(spec.tier, spec.settings);
     const struct queue *q = operate_create_queue(b, &spec);
     if (name_is_topic(spec.name))
         change_apply(b, &(struct record){.type = RECORD_TOPIC_CREATE, .queue = q->number});

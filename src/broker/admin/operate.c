@@ -339,6 +339,13 @@ broker_complete_key_mode(struct record_settings_set *set, const uint64_t *settin
 }
 
 bool
+operate_may_set_value(enum setting_id id, uint64_t value)
+{
+    const struct setting_info *info = setting_info(id);
+    return (value >= info->min && value <= info->max) || (info->has_auto && value == SETTING_AUTO);
+}
+
+bool
 operate_may_set_key_mode(const struct queue *q, uint64_t mode)
 {
     uint64_t old = q->settings[SETTING_KEY_MODE];
@@ -371,8 +378,7 @@ operate_set_settings(struct broker *b,
     if (st != ST_OK)
         return st;
     for (uint32_t i = 0; i < set->count; i++) {
-        const struct setting_info *info = setting_info(set->items[i].id);
-        if (set->items[i].value < info->min || set->items[i].value > info->max)
+        if (!operate_may_set_value(set->items[i].id, set->items[i].value))
             return ST_RANGE;
         if (set->items[i].id == SETTING_ARCHIVE_MAX_BYTES && set->items[i].value > 0 &&
             topic_is_exchange(q))

@@ -147,6 +147,8 @@ enum status operate_set_settings(struct broker *b,
 
 /* Returns true if the key-mode of q can change to `mode` now. */
 bool operate_may_set_key_mode(const struct queue *q, uint64_t mode);
+/* Returns true if an operator may give the setting of an existing queue this value. */
+bool operate_may_set_value(enum setting_id id, uint64_t value);
 
 /* Adds to a change of these settings the key-mode that key_mode_for_rate() requires. */
 void broker_complete_key_mode(struct record_settings_set *set, const uint64_t *settings);

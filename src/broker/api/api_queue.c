@@ -106,8 +106,8 @@ prepare_metadata(const struct broker *b,
 uint64_t
 api_setting_value(const struct queue *q, enum setting_id id)
 {
-    return id == SETTING_MAX_MESSAGE_BYTES ? min_u64(q->settings[id], LIMIT_TEXT_MESSAGE_BYTES)
-                                           : q->settings[id];
+    uint64_t value = setting_effective(q->settings, id);
+    return id == SETTING_MAX_MESSAGE_BYTES ? min_u64(value, LIMIT_TEXT_MESSAGE_BYTES) : value;
 }
 
 void

@@ -254,14 +254,15 @@ admin_read_list(struct broker *b, const struct leader_queue *lq, struct request 
 }
 
 enum failure
-admin_read_config(const struct leader_queue *lq, struct request *r)
+admin_read_config(const struct broker *b, const struct leader_queue *lq, struct request *r)
 {
     const struct queue *q = lq->queue;
     uint64_t *config = mem_try_calloc(SETTING_BASE_COUNT + 1, sizeof *config);
     if (config == NULL)
         return FAILURE_NO_MEMORY;
     for (unsigned id = 0; id < SETTING_BASE_COUNT; id++)
-        config[id] = q->settings[id];
+        config[id] = setting_effective(q->settings, id);
+    config[SETTING_MAX_TASKS] = setting_max_tasks(q->settings, b->node_memory_bytes);
     config[SETTING_BASE_COUNT] = queue_memory_bytes(q);
     r->reply.shape = REPLY_CONFIG;
     r->reply.config = config;

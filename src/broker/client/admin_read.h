@@ -45,7 +45,8 @@ enum failure admin_read_list(struct broker *b, const struct leader_queue *lq, st
 
 /* Fills the reply to the admin request r with the queue's memory use and with those of
  * its settings that the base protocol (holdfast-protocol(7)) defines. */
-enum failure admin_read_config(const struct leader_queue *lq, struct request *r);
+enum failure
+admin_read_config(const struct broker *b, const struct leader_queue *lq, struct request *r);
 /* Returns FAILURE_NO_DATA if the requested day is before the queue was created, and 0
  * otherwise. */
 enum failure admin_check_day(const struct leader_queue *lq, struct request *r);

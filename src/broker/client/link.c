@@ -111,10 +111,11 @@ find_lq(struct broker *b,
     if (code != FAILURE_NONE)
         return code;
     const struct queue *q = state_queue_by_name(b->state, name);
-    if (leader_queue_use(q)->clients.open_count >= q->settings[SETTING_MAX_TASKS])
+    if (leader_queue_use(q)->clients.open_count >=
+        setting_max_tasks(q->settings, b->node_memory_bytes))
         return FAILURE_MAX_TASKS;
     *ret_lq = leader_queue_use(q);
-    return client_share_admit(*ret_lq, tenant_of_key(b->state, link->key, q), QUOTA_LINKS);
+    return client_share_admit(b, *ret_lq, tenant_of_key(b->state, link->key, q), QUOTA_LINKS);
 }
 
 /* Returns the maximum number of unacked messages for a consuming link. If an operator has
@@ -202,7 +203,8 @@ link_attach(struct broker *b, struct request *login)
         login->login->settings.max_capacity = c->consumer->session->capacity;
         session_set_identity(b, c, &login->login->identity);
     }
-    login->reply.number = lq->queue->settings[SETTING_MAX_MESSAGE_BYTES] + LIMIT_PROPERTIES_BYTES;
+    login->reply.number =
+        setting_effective(lq->queue->settings, SETTING_MAX_MESSAGE_BYTES) + LIMIT_PROPERTIES_BYTES;
     /* A consumer needs its session in the log to survive a failover. A publisher needs its queue. */
     bool needs_only_queue = c->role == ROLE_PUBLISHER && login->login->node.request == NODE_NAMED;
     reply_ok(b, c, login, REPLY_STATUS,

@@ -135,7 +135,7 @@ check(struct broker *b, struct client *c, struct request *r)
         return code;
     if (r->code != FAILURE_NONE)
         return r->code;
-    code = client_share_admit(c->lq, c->tenant, QUOTA_CONNECTIONS);
+    code = client_share_admit(b, c->lq, c->tenant, QUOTA_CONNECTIONS);
     if (code != FAILURE_NONE)
         return code;
     if (c->role == ROLE_SUBSCRIBER && c->type == QUEUE_DISTRIBUTE) {
@@ -180,7 +180,7 @@ static struct login_settings
 settings_of(const struct queue *q)
 {
     return (struct login_settings){
-        .max_message_bytes = (uint32_t)q->settings[SETTING_MAX_MESSAGE_BYTES],
+        .max_message_bytes = (uint32_t)setting_effective(q->settings, SETTING_MAX_MESSAGE_BYTES),
         .consumer_timeout_secs = (uint32_t)q->settings[SETTING_CONSUMER_TIMEOUT_SECS],
         .max_capacity = (uint32_t)session_max_capacity(q),
     };
@@ -249,7 +249,8 @@ broker_verified(struct broker *b, uint64_t conn, bool is_valid)
         refuse(b, c, r, FAILURE_LOGIN);
         return;
     }
-    if (c->lq->clients.open_count >= c->lq->queue->settings[SETTING_MAX_TASKS]) {
+    if (c->lq->clients.open_count >=
+        setting_max_tasks(c->lq->queue->settings, b->node_memory_bytes)) {
         outbox_close(b, c, END_LOST, batch_required_for_read(b));
         rpc_free(&r->rpc);
         client_free(b, c);

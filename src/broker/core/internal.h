@@ -366,6 +366,7 @@ struct broker {
     bool is_full;
     struct memory_admission memory;
     uint64_t queue_settings[SETTING_COUNT];
+    uint64_t node_memory_bytes; /* For setting_max_tasks(). */
     uint64_t links;
     /* The unsent bytes of presettled (at-most-once) deliveries to all clients. They
      * count towards the memory budget. */

@@ -241,7 +241,8 @@ find_queue_to_evict_from(const struct broker *b, const struct client *c)
     struct leader_queue *lq = c->lq;
     const struct queue *q = lq->queue;
     uint64_t now_ms = b->clock.time_ms;
-    if (q->producers.count >= q->settings[SETTING_MAX_TASKS] + PRODUCERS_EXTRA_MAX &&
+    if (q->producers.count >=
+            setting_max_tasks(q->settings, b->node_memory_bytes) + PRODUCERS_EXTRA_MAX &&
         first_idle(lq) != NULL)
         return lq;
     if (!has_share(b, c))

@@ -56,7 +56,7 @@ consumer_new_saved(struct leader_queue *lq, struct session *x)
 uint64_t
 session_max_capacity(const struct queue *q)
 {
-    uint64_t max = q->settings[SETTING_MAX_SUBSCRIBER_CAPACITY];
+    uint64_t max = setting_effective(q->settings, SETTING_MAX_SUBSCRIBER_CAPACITY);
     return max < LIMIT_CAPACITY ? max : LIMIT_CAPACITY;
 }
 
@@ -559,7 +559,7 @@ session_drop(struct broker *b, struct client *c)
     mark_sent(x, c->frames_sent);
     consumer_leave(b, consumer);
     bool has_capacity =
-        q->counts.saved_sessions < q->settings[SETTING_MAX_TASKS] &&
+        q->counts.saved_sessions < setting_max_tasks(q->settings, b->node_memory_bytes) &&
         memory_pool_allows(b, ACCOUNT_SESSIONS, q->tenant->account, SESSION_COST_BYTES);
     if (x->unacked_count == 0 && !(x->has_received && has_capacity))
         consumer_end(b, consumer, ENDING_LOST);

@@ -574,7 +574,7 @@ subscription_defaults(uint64_t *settings)
 void
 topics_dlq_defaults(enum queue_tier tier, const uint64_t *owner, uint64_t *ret_settings)
 {
-    settings_defaults(tier, 0, ret_settings);
+    settings_defaults(tier, ret_settings);
     memcpy(ret_settings, owner, SETTING_BASE_COUNT * sizeof *ret_settings);
     ret_settings[SETTING_RETENTION_SECS] = owner[SETTING_DLQ_RETENTION_SECS];
     ret_settings[SETTING_DLQ_RETENTION_SECS] = owner[SETTING_DLQ_RETENTION_SECS];

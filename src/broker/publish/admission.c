@@ -250,7 +250,7 @@ admission_check_size(const struct broker *b,
                      const struct queue *q,
                      const struct publish_fields *publish)
 {
-    if (publish->counted_bytes > q->settings[SETTING_MAX_MESSAGE_BYTES])
+    if (publish->counted_bytes > setting_effective(q->settings, SETTING_MAX_MESSAGE_BYTES))
         return FAILURE_BODY_SIZE;
     if (publish->counted_bytes > memory_message_max_bytes(b))
         return FAILURE_MESSAGE_MEMORY;

@@ -73,7 +73,8 @@ rejections_add_publish(struct broker *b,
     rejections_add(b, q, sender, code, 1);
     if (!failure_is_oversized(code))
         return;
-    uint64_t limit_bytes = code == FAILURE_BODY_SIZE      ? q->settings[SETTING_MAX_MESSAGE_BYTES]
+    uint64_t limit_bytes = code == FAILURE_BODY_SIZE
+                               ? setting_effective(q->settings, SETTING_MAX_MESSAGE_BYTES)
                            : code == FAILURE_MESSAGE_DISK ? disk_space_message_max_bytes(b)
                                                           : memory_message_max_bytes(b);
     struct oversized *row = b->oversized;

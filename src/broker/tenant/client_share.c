@@ -25,10 +25,14 @@ find(const struct leader_queue *lq, const struct tenant *t)
 }
 
 enum failure
-client_share_admit(const struct leader_queue *lq, struct tenant *t, enum quota_id quota)
+client_share_admit(const struct broker *b,
+                   const struct leader_queue *lq,
+                   struct tenant *t,
+                   enum quota_id quota)
 {
     const struct client_share *share = find(lq, t);
-    uint64_t available = lq->queue->settings[SETTING_MAX_TASKS] - lq->clients.open_count;
+    uint64_t available =
+        setting_max_tasks(lq->queue->settings, b->node_memory_bytes) - lq->clients.open_count;
     if (share == NULL || quota_limit(&t->quotas, quota) != QUOTA_AUTO ||
         quota_allows(QUOTA_AUTO, share->clients, 1, available))
         return FAILURE_NONE;

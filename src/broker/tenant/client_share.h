@@ -8,6 +8,7 @@
 #include "queue/tenant/quota_fields.h"
 #include "rpc/error.h"
 
+struct broker;
 struct client;
 struct leader_queue;
 struct tenant;
@@ -15,8 +16,10 @@ struct tenant;
 /* Returns 0 if the tenant may add a client to the queue. Otherwise counts a rejection
  * for `quota` and returns that quota's error code. The caller checks max-tasks itself.
  * Always returns 0 if the tenant's `quota` is a number or unlimited. */
-enum failure
-client_share_admit(const struct leader_queue *lq, struct tenant *t, enum quota_id quota);
+enum failure client_share_admit(const struct broker *b,
+                                const struct leader_queue *lq,
+                                struct tenant *t,
+                                enum quota_id quota);
 
 /* Counts a client that has logged in. */
 void client_share_add(struct client *c);

@@ -96,7 +96,7 @@ test("the advice for a consumer at max-subscriber-capacity names that setting", 
   await consume(channel, "narrow");
   const { cause, next } = await problem("narrow", "consumer-limit");
   assert.match(cause, /has 2 unacknowledged messages, .* max-subscriber-capacity/);
-  assert.match(next, /queue set narrow max-subscriber-capacity=1024/);
+  assert.match(next, /queue set narrow max-subscriber-capacity=auto/);
   await channel.close();
 });
 

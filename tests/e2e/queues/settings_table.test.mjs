@@ -425,3 +425,25 @@ test("queue show lists changed settings first, and queue explain groups all sett
   assert.match(explained, /^Retention:\n {2}retention-secs=7d$[^]*^Base protocol:$/m);
   assert.deepEqual(explained.match(/(?<=^ {2})[a-z-]+(?==)/gm).sort(), Object.keys((await show(name)).settings).sort());
 });
+
+test("a queue stores auto in place of a limit of the release or the machine, and the protocols report the number", async () => {
+  const automatic = { "max-message-bytes": "auto", "max-tasks": "auto", "max-subscriber-capacity": "auto" };
+  const name = await create();
+  const values = async () => {
+    const { settings } = await show(name);
+    return Object.keys(automatic).map((setting) => settings[setting]);
+  };
+  assert.deepEqual(await values(), ["auto", "auto", "auto"]);
+  await api.ok("queue/set", {
+    name,
+    settings: { "max-message-bytes": 9, "max-tasks": 8, "max-subscriber-capacity": 7 },
+  });
+  assert.deepEqual(await values(), [9, 8, 7]);
+  await api.ok("queue/set", { name, settings: automatic });
+  assert.deepEqual(await values(), ["auto", "auto", "auto"]);
+  const config = await (await logIn(name, "admin", { extended: false })).ask({ cmd: "getcfg" });
+  assert.ok(config["max-tasks"][1] >= 1000);
+  assert.equal(config["max-subscriber-capacity"][1], 1024);
+  const request = sqsRequest(key, "GetQueueAttributes", { QueueUrl: name, AttributeNames: ["MaximumMessageSize"] });
+  assert.match((await HttpConnection.once(node.sqs, request)).text, /"1048576"/);
+});

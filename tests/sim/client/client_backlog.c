@@ -74,7 +74,7 @@ create_queue(const struct deep *d, struct sim_node *n, const char *name)
     struct queue_spec spec = {.name = slice_from_text(name)};
     const struct queue *dead = queue_of(n, DEEP_DEAD_QUEUE);
     uint64_t batch;
-    settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
+    settings_defaults(TIER_STANDARD, spec.settings);
     if (strcmp(name, DEEP_QUEUE) == 0) {
         spec.settings[SETTING_DEAD_LETTER_QUEUE] = dead == NULL ? 0 : dead->number;
         spec.settings[SETTING_MAX_DELIVERIES] = DEEP_DELIVERIES;

@@ -77,7 +77,7 @@ create(struct sim_node *n)
     const struct queue *dead = find(replica_state(n->replica), DEAD_QUEUE);
     struct queue_spec spec = {.name = slice_from_text(dead == NULL ? DEAD_QUEUE : MOVE_QUEUE)};
     uint64_t batch;
-    settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
+    settings_defaults(TIER_STANDARD, spec.settings);
     if (dead != NULL) {
         spec.settings[SETTING_DEAD_LETTER_QUEUE] = dead->number;
         spec.settings[SETTING_MAX_DELIVERIES] = 1;

@@ -24,7 +24,7 @@ has_queue(struct sim *s)
         return true;
     if (!replica_accepts_commands(n->replica))
         return false;
-    settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
+    settings_defaults(TIER_STANDARD, spec.settings);
     struct pull_world world = pull_world(s);
     struct slice dead_name = slice_from_text(PULL_DEAD_QUEUE);
     const struct queue *dead = state_queue_by_name(replica_state(n->replica), dead_name);

@@ -27,7 +27,7 @@ static void
 create_topics(struct broker *b)
 {
     struct queue_spec spec = {.name = slice_from_text(news_name(NEWS_PUBLISHER))};
-    settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
+    settings_defaults(TIER_STANDARD, spec.settings);
     spec.settings[SETTING_DEDUP_WINDOW_SECS] = setting_info(SETTING_DEDUP_WINDOW_SECS)->max;
     /* The archive is just large enough for all messages of the run. */
     spec.settings[SETTING_ARCHIVE_MAX_BYTES] = 128 * NEWS_MESSAGES;
@@ -46,7 +46,7 @@ subscribe(struct sim *s, struct broker *b, const struct queue *topic, enum news_
         .topic = slice_from_text(topic->name),
         .from_ms = topic->topic->since_ms,
     };
-    settings_defaults(TIER_STANDARD, 1u << 30, spec.queue.settings);
+    settings_defaults(TIER_STANDARD, spec.queue.settings);
     subscription_defaults(spec.queue.settings);
     spec.queue.settings[SETTING_LEASE_SECS] = 1;
     spec.queue.settings[SETTING_MAX_DELIVERIES] = role == NEWS_LATE ? 2 : 0;

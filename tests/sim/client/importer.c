@@ -43,7 +43,7 @@ put_header(struct bytes *out)
     header.queues[0].create.name = slice_from_text(QUEUE_NAME);
     header.queues[0].messages = MESSAGES + HELD;
     header.queues[0].removed[REMOVED_EXPIRED] = EXPIRED;
-    settings_defaults(TIER_STANDARD, 0, header.queues[0].create.settings);
+    settings_defaults(TIER_STANDARD, header.queues[0].create.settings);
     import_header_put(out, &header);
 }
 

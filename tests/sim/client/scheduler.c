@@ -117,7 +117,7 @@ create(struct broker *b, const struct queue *q)
                                 .definition = {.every_secs = EVERY_MS / 1000, .body = spec.name}};
     uint64_t batch;
     if (q == NULL) {
-        settings_defaults(TIER_STANDARD, 0, spec.settings);
+        settings_defaults(TIER_STANDARD, spec.settings);
         spec.settings[SETTING_RETENTION_SECS] = 0;
         (void)!broker_create_queue(b, &spec, &batch);
     } else if (schedules_admit(b, q, &f) == 0) {

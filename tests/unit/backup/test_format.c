@@ -313,7 +313,7 @@ load_with_ledger(uint64_t entered)
     struct loaded_backup loaded;
     char path[32];
     FILE *out = tmpfile();
-    settings_defaults(TIER_STANDARD, 0, create.settings);
+    settings_defaults(TIER_STANDARD, create.settings);
     queue_create(s, 1, &create, 0)->ledger.entered = entered;
     ck_assert_int_eq(backup_each_chunk(s, append_cb, &snapshot), 0);
     state_free(s);

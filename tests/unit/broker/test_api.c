@@ -10,7 +10,7 @@ START_TEST(requests_see_a_size_limit_of_at_most_one_mebibyte)
 {
     static struct world w;
     fixture_begin(&w);
-    ck_assert_uint_eq(world_queue(&w)->settings[SETTING_MAX_MESSAGE_BYTES], LIMIT_MESSAGE_BYTES);
+    ck_assert_uint_eq(world_queue(&w)->settings[SETTING_MAX_MESSAGE_BYTES], SETTING_AUTO);
     struct api_request *request = demo_request(API_SEND, 1, 2);
     for (uint32_t i = 0; i < 2; i++) {
         fill_send(&request->send[i], "a");

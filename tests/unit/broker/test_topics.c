@@ -319,7 +319,7 @@ START_TEST(an_empty_queue_with_a_lag_is_not_deleted_as_unused)
     const struct subscription_options options = {0};
     struct queue_spec spec = {.name = slice_from_text("bound")};
     uint64_t batch;
-    settings_defaults(spec.tier, 0, spec.settings);
+    settings_defaults(spec.tier, spec.settings);
     spec.settings[SETTING_DELETE_UNUSED_SECS] = 60;
     ck_assert_int_eq(broker_create_queue(n.w.b, &spec, &batch), ST_OK);
     ck_assert_uint_eq(broker_bind(n.w.b, news_queue(&n, "news"), spec.name, &options, 0), 0);

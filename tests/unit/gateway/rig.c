@@ -196,7 +196,7 @@ rig_create(const char *name)
 {
     struct queue_spec spec = {.name = slice_from_text(name)};
     uint64_t batch = 0;
-    settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
+    settings_defaults(TIER_STANDARD, spec.settings);
     ck_assert_int_eq(broker_create_queue(replica_broker(rig_replica(OLD)), &spec, &batch), ST_OK);
     return batch;
 }

@@ -691,7 +691,7 @@ START_TEST(login_and_topic_bodies_also_use_body_references)
     struct queue_spec spec = {.name = slice_from_text("news")};
     struct request *r = rig_login(1, ROLE_PUBLISHER);
     struct api_request *api_request = api_request_new(API_SEND, 2, spec.name, 1);
-    settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
+    settings_defaults(TIER_STANDARD, spec.settings);
     ck_assert_uint_eq(broker_create_topic(replica_broker(rig_replica(OLD)), &spec), 0);
     rig_run(20);
     fill(&r->login->publish, BODY_BYTES);

@@ -18,7 +18,7 @@ create_queue(const struct three_node *leader, const char *name)
 {
     struct queue_spec spec = {.name = slice_from_text(name)};
     uint64_t batch;
-    settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
+    settings_defaults(TIER_STANDARD, spec.settings);
     ck_assert_int_eq(broker_create_queue(replica_broker(leader->replica), &spec, &batch), ST_OK);
 }
 
@@ -59,7 +59,7 @@ sync_and_compare(void)
             queue_cache_find(&shared.queue_cache, slice_from_text(q->name));
         ck_assert_msg(cached != NULL, "%s is not cached", q->name);
         ck_assert_uint_eq(cached->number, q->number);
-        ck_assert_uint_eq(cached->max_connections, q->settings[SETTING_MAX_TASKS]);
+        ck_assert_uint_eq(cached->max_connections, setting_max_tasks(q->settings, 0));
         queue_cache_put(cached);
     }
 }

@@ -148,7 +148,7 @@ rig_queue(struct rig *rig, const char *name, uint64_t max_tasks)
 {
     struct record record = {.type = RECORD_QUEUE_CREATE, .queue = rig->a->next_queue};
     record.create.name = slice_from_text(name);
-    settings_defaults(TIER_STANDARD, (uint64_t)1 << 30, record.create.settings);
+    settings_defaults(TIER_STANDARD, record.create.settings);
     record.create.settings[SETTING_MAX_TASKS] = max_tasks;
     record.create.settings[SETTING_KEY_MODE] = rig_random(rig, KEY_MODE_FAIR + 1);
     for (int i = 0; i < ROLE_COUNT; i++)
@@ -415,7 +415,7 @@ rig_sample(enum record_type type)
     } else if (type == RECORD_QUEUE_CREATE) {
         record.create.name = slice_from_text("orders");
         record.create.tier = TIER_DEV;
-        settings_defaults(TIER_DEV, (uint64_t)1 << 30, record.create.settings);
+        settings_defaults(TIER_DEV, record.create.settings);
         for (int i = 0; i < ROLE_COUNT; i++)
             record.create.logins[i] = sample_login(i == 0 ? "p" : "someone-else");
     } else if (type == RECORD_LOGIN_SET) {

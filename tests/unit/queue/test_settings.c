@@ -26,31 +26,31 @@ END_TEST
 START_TEST(defaults_match_the_base_protocol)
 {
     uint64_t v[SETTING_COUNT];
-    settings_defaults(TIER_STANDARD, (uint64_t)1 << 30, v);
+    settings_defaults(TIER_STANDARD, v);
     ck_assert_uint_eq(v[SETTING_MAX_WS_MSG_LEN], 65536);
     ck_assert_uint_eq(v[SETTING_SAVED_SESSION_TIMEOUT_SECS], 10);
     ck_assert_uint_eq(v[SETTING_STATS_FREQUENCY_SECS], 300);
     ck_assert_uint_eq(v[SETTING_STATS_RETENTION_YRS], 5);
     ck_assert_uint_eq(v[SETTING_MAX_WRITE_QUEUE_BYTES], 4u << 20);
-    ck_assert_uint_eq(v[SETTING_MAX_TASKS], 16384);
-    settings_defaults(TIER_DEV, (uint64_t)1 << 30, v);
+    ck_assert_uint_eq(setting_max_tasks(v, 1u << 30), 16384);
+    settings_defaults(TIER_DEV, v);
     ck_assert_uint_eq(v[SETTING_SAVED_SESSION_TIMEOUT_SECS], 3600);
     ck_assert_uint_eq(v[SETTING_STATS_FREQUENCY_SECS], 3600);
     ck_assert_uint_eq(v[SETTING_STATS_RETENTION_YRS], 1);
     ck_assert_uint_eq(v[SETTING_MAX_WRITE_QUEUE_BYTES], 1u << 20);
-    ck_assert_uint_eq(v[SETTING_MAX_TASKS], 100);
+    ck_assert_uint_eq(setting_max_tasks(v, 1u << 30), 100);
 }
 END_TEST
 
 START_TEST(max_tasks_scales_with_memory_and_is_clamped)
 {
     uint64_t v[SETTING_COUNT];
-    settings_defaults(TIER_STANDARD, 0, v);
-    ck_assert_uint_eq(v[SETTING_MAX_TASKS], 1000);
-    settings_defaults(TIER_STANDARD, (uint64_t)1 << 50, v);
-    ck_assert_uint_eq(v[SETTING_MAX_TASKS], 100000);
+    settings_defaults(TIER_STANDARD, v);
+    ck_assert_uint_eq(v[SETTING_MAX_TASKS], SETTING_AUTO);
+    ck_assert_uint_eq(setting_max_tasks(v, 0), 1000);
+    ck_assert_uint_eq(setting_max_tasks(v, (uint64_t)1 << 50), 100000);
     for (unsigned id = 0; id < SETTING_COUNT; id++) {
-        ck_assert(v[id] >= setting_info((enum setting_id)id)->min);
+        ck_assert(setting_effective(v, id) >= setting_info((enum setting_id)id)->min);
         ck_assert(v[id] <= setting_info((enum setting_id)id)->max);
     }
 }
@@ -64,7 +64,7 @@ START_TEST(a_new_queue_has_no_limit_on_its_messages)
     };
     uint64_t v[SETTING_COUNT];
     for (enum queue_tier tier = TIER_STANDARD; tier <= TIER_DEV; tier++) {
-        settings_defaults(tier, 0, v);
+        settings_defaults(tier, v);
         for (size_t i = 0; i < sizeof limits / sizeof *limits; i++)
             ck_assert(setting_is_unlimited(limits[i], v[limits[i]]));
         for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
@@ -92,7 +92,7 @@ START_TEST(an_omitted_setting_has_its_default)
 {
     uint64_t values[SETTING_COUNT];
     uint64_t wanted[SETTING_COUNT];
-    settings_defaults(TIER_DEV, 0, wanted);
+    settings_defaults(TIER_DEV, wanted);
     wanted[SETTING_MAX_WS_MSG_LEN] = 128;
     wanted[SETTING_NO_REPLY_TIMEOUT_SECS] = 5;
     ck_assert_int_eq(READ("\x02\x00\x80\x01\x03\x05"), ST_OK);
@@ -129,6 +129,9 @@ START_TEST(a_value_is_a_name_or_a_number_in_its_range)
         {SETTING_MAX_MESSAGES, "1099511627777", ST_RANGE, 0},
         {SETTING_MAX_MESSAGES_MEMORY, "unlimited", ST_OK, (uint64_t)1 << 46},
         {SETTING_MAX_TASKS, "unlimited", ST_INVALID, 0},
+        {SETTING_MAX_TASKS, "auto", ST_OK, SETTING_AUTO},
+        {SETTING_MAX_MESSAGE_BYTES, "0", ST_RANGE, 0},
+        {SETTING_MAX_MESSAGES, "auto", ST_INVALID, 0},
         {SETTING_MAX_DELIVERIES, "auto", ST_OK, MAX_DELIVERIES_AUTO},
         {SETTING_MAX_DELIVERIES, "0", ST_OK, SETTING_NO_LIMIT},
         {SETTING_MAX_DELIVERIES, "unlimited", ST_OK, SETTING_NO_LIMIT},

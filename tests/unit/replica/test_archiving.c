@@ -50,7 +50,7 @@ publish(int count)
     struct queue_spec spec = {.name = slice_from_text("news")};
     struct record_publish p = {.fields = message_fields_default()};
     const struct labels labels = {slice_from_text(""), slice_from_text("")};
-    settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
+    settings_defaults(TIER_STANDARD, spec.settings);
     spec.settings[SETTING_ARCHIVE_MAX_BYTES] = 8 * BODY_BYTES;
     if (topic() == NULL)
         ck_assert_uint_eq(broker_create_topic(b, &spec), 0);
@@ -106,7 +106,7 @@ START_TEST(a_periodic_listing_contains_only_the_changed_topics)
     struct queue_spec spec = {.name = slice_from_text("other")};
     struct store_listing l;
     uint64_t batch;
-    settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
+    settings_defaults(TIER_STANDARD, spec.settings);
     publish(1);
     ck_assert_uint_eq(broker_create_topic(b, &spec), 0);
     three_run(&t, 2000);
@@ -129,7 +129,7 @@ START_TEST(every_node_frees_the_subscriptions_of_a_deleted_topic)
     struct subscription_spec spec = {.queue.name = slice_from_text("reader"),
                                      .topic = slice_from_text("news")};
     uint64_t batch;
-    settings_defaults(TIER_STANDARD, 1u << 30, spec.queue.settings);
+    settings_defaults(TIER_STANDARD, spec.queue.settings);
     publish(0);
     ck_assert_uint_eq(broker_create_subscription(b, &spec), 0);
     ck_assert_int_eq(broker_delete_queue(b, slice_from_text("topics/news"), &batch), ST_OK);
@@ -191,7 +191,7 @@ START_TEST(a_node_evicts_unreceived_messages_only_if_a_majority_keeps_them)
     struct broker *b = replica_broker(leader->replica);
     struct subscription_spec spec = {.queue.name = slice_from_text("paused"),
                                      .topic = slice_from_text("news")};
-    settings_defaults(TIER_STANDARD, 1u << 30, spec.queue.settings);
+    settings_defaults(TIER_STANDARD, spec.queue.settings);
     publish(0);
     ck_assert_uint_eq(broker_create_subscription(b, &spec), 0);
     const struct queue *q = state_queue_or_topic(b->state, spec.queue.name);
@@ -216,7 +216,7 @@ START_TEST(a_disk_shortage_lists_only_the_topics_whose_needs_have_changed)
     const struct archiving *a = &follower->replica->archiving;
     struct subscription_spec spec = {.queue.name = slice_from_text("paused"),
                                      .topic = slice_from_text("news")};
-    settings_defaults(TIER_STANDARD, 1u << 30, spec.queue.settings);
+    settings_defaults(TIER_STANDARD, spec.queue.settings);
     publish(0);
     ck_assert_uint_eq(broker_create_subscription(b, &spec), 0);
     const struct queue *q = state_queue_or_topic(b->state, spec.queue.name);

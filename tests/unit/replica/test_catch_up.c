@@ -33,7 +33,7 @@ setup(void)
     leader = &workers[id - 1];
     lagging = &workers[id % NODES];
     other = &workers[(id + 1) % NODES];
-    settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
+    settings_defaults(TIER_STANDARD, spec.settings);
     ck_assert_int_eq(broker_create_queue(replica_broker(leader->node->replica), &spec, &batch),
                      ST_OK);
     three_run(&t, 100);

@@ -20,7 +20,7 @@ create_queue(void)
     uint64_t batch;
     (void)snprintf(name, sizeof name, "q%u", queue_count++);
     struct queue_spec spec = {.name = slice_from_text(name)};
-    settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
+    settings_defaults(TIER_STANDARD, spec.settings);
     ck_assert_int_eq(broker_create_queue(replica_broker(leader->replica), &spec, &batch), ST_OK);
 }
 

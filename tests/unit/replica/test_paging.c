@@ -25,7 +25,7 @@ setup(void)
     leader = three_leader(&t);
     leader_worker = &workers[leader->id - 1];
     follower_worker = &workers[leader->id % NODES];
-    settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
+    settings_defaults(TIER_STANDARD, spec.settings);
     ck_assert_int_eq(broker_create_queue(replica_broker(leader->replica), &spec, &batch), ST_OK);
     three_run(&t, 100);
 }

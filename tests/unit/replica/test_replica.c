@@ -337,7 +337,7 @@ leader_with_message(struct three *t)
     struct queue_spec spec = {.name = slice_from_text("q")};
     uint64_t batch = 0;
     struct three_node *leader = three_leader(t);
-    settings_defaults(TIER_STANDARD, (uint64_t)1 << 30, spec.settings);
+    settings_defaults(TIER_STANDARD, spec.settings);
     ck_assert_int_eq(broker_create_queue(replica_broker(leader->replica), &spec, &batch), ST_OK);
     three_run(t, 300);
     struct state *s = replica_state(leader->replica);

@@ -268,7 +268,7 @@ stores_init_backlog(struct stores *t)
     start_all(t, STORE_BACKLOG);
     t->state->backlog_cb = change_cb;
     t->state->backlog_ctx = t;
-    settings_defaults(TIER_STANDARD, 1u << 30, record.create.settings);
+    settings_defaults(TIER_STANDARD, record.create.settings);
     state_apply_record(t->state, &record, t->now_ms);
 }
 
@@ -287,7 +287,7 @@ stores_init(struct stores *t, uint32_t segment_bytes)
         struct record record = {.type = RECORD_QUEUE_CREATE,
                                 .queue = number,
                                 .create = {.name = slice_from_text(number == 1 ? "one" : "two")}};
-        settings_defaults(TIER_STANDARD, 1u << 30, record.create.settings);
+        settings_defaults(TIER_STANDARD, record.create.settings);
         record.create.settings[SETTING_ARCHIVE_MAX_BYTES] = 8 * segment_bytes;
         stores_commit(t, &record);
         stores_commit(t, &(struct record){.type = RECORD_TOPIC_CREATE, .queue = number});

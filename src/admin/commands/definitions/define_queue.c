@@ -73,8 +73,7 @@ use_declared_defaults(const struct command *command,
     declare_apply_defaults(map, metadata_has(map, METADATA_ROUTING_TYPE), values);
 }
 
-/* Stores the defaults of an existing object. The default of max-tasks follows the leader's memory,
- * which differs slightly even between equal machines. That must not look like a change. */
+/* Stores the defaults of an existing object. */
 static void
 get_defaults(const struct command *command, const struct queue *q, uint64_t *ret_values)
 {
@@ -85,11 +84,6 @@ get_defaults(const struct command *command, const struct queue *q, uint64_t *ret
     }
     command_default_settings(command, q->name, command_kind_of(command, q), q->tier, ret_values);
     use_declared_defaults(command, q->name, metadata_slice(q->metadata), q->tier, ret_values);
-    uint64_t here = ret_values[SETTING_MAX_TASKS], stored = q->settings[SETTING_MAX_TASKS];
-    if (q->tier == TIER_STANDARD && !command->node->config->has_setting[SETTING_MAX_TASKS] &&
-        here < setting_info(SETTING_MAX_TASKS)->max &&
-        max_u64(here, stored) - min_u64(here, stored) <= here / 64)
-        ret_values[SETTING_MAX_TASKS] = stored;
 }
 
 /* Returns a setting of q. A deleted dead-letter queue counts as none. */
@@ -333,7 +327,7 @@ check_change(struct item *item, const struct queue *q, enum setting_id id, uint6
         command_fail_status(item->command, ST_EXISTS, "");
         return false;
     }
-    if (value != TARGET_PLANNED && (value < setting_info(id)->min || value > setting_info(id)->max))
+    if (value != TARGET_PLANNED && !operate_may_set_value(id, value))
         return item_fail(item, EXIT_REFUSED,
                          "only a new queue can get the default %" PRIu64
                          " of holdfast.conf: specify a value",

@@ -116,7 +116,7 @@ read_schedule(struct item *item,
               struct item_target *target,
               struct schedule_definition *ret_definition)
 {
-    uint64_t max_bytes = target->settings[SETTING_MAX_MESSAGE_BYTES];
+    uint64_t max_bytes = setting_effective(target->settings, SETTING_MAX_MESSAGE_BYTES);
     target->settings[SETTING_MAX_MESSAGE_BYTES] = UINT64_MAX;
     pass_attributes(item);
     if (!command_read_schedule(item->command, item->parent, target->kind, target->settings,

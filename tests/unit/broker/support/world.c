@@ -273,7 +273,7 @@ world_spec(struct queue_spec *spec, const char *name)
 {
     memset(spec, 0, sizeof *spec);
     spec->name = slice_from_text(name);
-    settings_defaults(TIER_STANDARD, (uint64_t)1 << 30, spec->settings);
+    settings_defaults(TIER_STANDARD, spec->settings);
 }
 
 void
