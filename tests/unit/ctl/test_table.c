@@ -114,7 +114,8 @@ START_TEST(a_command_accepts_its_own_options_and_those_of_its_transports)
         if (command_option(command_def_find("queue", "create"), id, SCOPE_CLI, NULL))
             (void)snprintf(names + strlen(names), sizeof names - strlen(names), " %s",
                            option_info(id)->name);
-    ck_assert_str_eq(names, " json socket timeout url key-file ca host context vhost tier logins help");
+    ck_assert_str_eq(names,
+                     " json socket timeout url key-file ca host context vhost tier logins help");
 }
 END_TEST
 
