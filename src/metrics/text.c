@@ -361,6 +361,10 @@ put_net(struct prom *p, const struct metrics *m)
                 "Bytes read from client sockets.", net->received_bytes_total);
     prom_single(p, "holdfast_network_transmit_bytes_total", PROM_COUNTER,
                 "Bytes written to client sockets.", net->sent_bytes_total);
+    prom_single(p, "holdfast_network_discarded_bytes_total", PROM_COUNTER,
+                "Bytes of client input that were discarded after the node had ended their "
+                "connection, channel or link.",
+                net->discarded_bytes_total);
     put_cutoffs(p, net);
     put_gateway(p, m);
     put_closes(p, net);

@@ -1,35 +1,92 @@
 /* Closes a thread's connections gradually before the node stops. Every TICK_MS, it
  * closes enough of them to keep the remaining number proportional to the remaining
- * time. A connection with stream.unconfirmed publishes is spared until that time is over. */
+ * time.
+ *
+ * A connection with stream.ends_with_reset first finishes the requests that it has sent:
+ *
+ * 1. The drain waits for a moment at which the node has read all of the connection's input.
+ * 2. The connection stops reading (conn.is_stopping). If its client only publishes without confirms,
+ *    the socket is reset now, because the client would otherwise go on writing to it.
+ * 3. When all requests have their results, the connection closes. */
 #include "net/drain.h"
 
 #include "net/conn/conn_steps.h"
 #include "net/listen.h"
 #include "net/route.h"
+#include "net/socket.h"
 
-#include "base/log.h"
+#include "base/minmax.h"
 
-#define TICK_MS 20
+#define TICK_MS    20
+/* The limits of steps 1 and 3, counted from the end of the drain. The rest of NET_DRAIN_EXTRA_MS is
+ * for the last output. */
+#define INPUT_MS   (NET_DRAIN_EXTRA_MS / 4)
+#define RESULTS_MS (NET_DRAIN_EXTRA_MS / 4 * 3)
 
-static void
+static bool
+has_input(const struct conn *c)
+{
+    return c->stream.is_stalled || c->stream.partial.since_ms != 0 ||
+           list_is_linked(&c->in_ready) || socket_unread_bytes(c->fd) > 0;
+}
+
+static bool
+has_requests(const struct conn *c)
+{
+    const struct stream *s = &c->stream;
+    return s->pending_requests > 0 || s->pending_bytes > 0 || (s->is_stalled && c->rest.size > 0);
+}
+
+/* Performs steps 1 and 2. Returns false if the connection must wait for a better moment. */
+static bool
+stop_reading(struct conn *c, bool may_wait)
+{
+    struct stream *s = &c->stream;
+    if (may_wait && has_input(c))
+        return false;
+    bool would_lose = s->publishes_unconfirmed && has_requests(c);
+    bool is_announced = would_lose && s->protocol->announce_stop(s);
+    if (may_wait && would_lose && !is_announced)
+        return false;
+    c->is_stopping = true;
+    conn_want_read(c, false);
+    if (is_announced)
+        conn_flush(c);
+    if (is_announced && c->state != CONN_DEAD) {
+        s->discarded_bytes += socket_unread_bytes(c->fd);
+        socket_reset(c->fd);
+    }
+    return true;
+}
+
+/* Starts to end up to `count` further connections, and continues with those that are stopping.
+ * Returns true if any connection needs another call. */
+static bool
 finish_conns(struct worker *w, size_t count)
 {
-    size_t done = 0;
+    uint64_t now_ms = worker_now_ms(w);
+    bool has_more = false;
     LIST_FOREACH_SAFE (node, &w->conns) {
         struct conn *c = CONTAINER_OF(node, struct conn, in_conns);
-        if (done == count)
-            break;
         if (c->state >= CONN_FLUSH)
             continue; /* Already closing. */
-        /* The leadership transfer before a drain makes such publishes need a retry. */
-        if (c->stream.unconfirmed > 0 && worker_now_ms(w) < w->drain_end_ms)
-            continue;
-        if (c->state == CONN_SNIFF || c->state == CONN_TLS)
+        if (!c->is_stopping) {
+            if (count == 0 || (c->resets && !stop_reading(c, now_ms < w->drain_end_ms + INPUT_MS))) {
+                has_more = true;
+                continue;
+            }
+            count--;
+        }
+        if (c->state < CONN_PREAUTH || c->state == CONN_DEAD) {
             conn_drop(c, "drain");
-        else
+        } else if (c->is_stopping && has_requests(c) && now_ms < w->drain_end_ms + RESULTS_MS) {
+            has_more = true;
+        } else {
             conn_send_close(c, CLOSE_REASON_STOPPING);
-        done++;
+            conn_flush(c);
+        }
     }
+    return has_more;
 }
 
 static size_t
@@ -37,7 +94,8 @@ count_left(const struct worker *w)
 {
     size_t left = 0;
     LIST_FOREACH (node, &w->conns) {
-        left += CONTAINER_OF(node, struct conn, in_conns)->state < CONN_FLUSH;
+        const struct conn *c = CONTAINER_OF(node, struct conn, in_conns);
+        left += c->state < CONN_FLUSH && !c->is_stopping;
     }
     return left;
 }
@@ -47,15 +105,10 @@ on_tick(struct timer *timer)
 {
     struct worker *w = CONTAINER_OF(timer, struct worker, drain_timer);
     uint64_t now = worker_now_ms(w);
-    if (now >= w->drain_end_ms) {
-        finish_conns(w, SIZE_MAX);
-        return;
-    }
-    size_t left = count_left(w);
-    size_t keep = (size_t)(w->drain_count * (w->drain_end_ms - now) / w->drain_ms);
-    if (left > keep)
-        finish_conns(w, left - keep);
-    timers_set(&w->timers, timer, now + TICK_MS);
+    uint64_t keep =
+        now >= w->drain_end_ms ? 0 : w->drain_count * (w->drain_end_ms - now) / w->drain_ms;
+    if (finish_conns(w, (size_t)excess_u64(count_left(w), keep)))
+        timers_set(&w->timers, timer, now + TICK_MS);
 }
 
 void

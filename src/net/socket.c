@@ -14,6 +14,7 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <linux/sockios.h>
 #include <linux/tcp.h>
 #include <netdb.h>
 #include <netinet/in.h>
@@ -181,11 +182,44 @@ socket_reach_left_ms(int fd)
                       min_u64(info.tcpi_last_ack_recv, info.tcpi_last_data_recv));
 }
 
+static size_t
+queued_bytes(int fd, unsigned queue)
+{
+    int size = 0;
+    return ioctl(fd, queue, &size) == 0 ? (size_t)size : 0;
+}
+
 size_t
 socket_unread_bytes(int fd)
 {
-    int size = 0;
-    return ioctl(fd, FIONREAD, &size) == 0 ? (size_t)size : 0;
+    return queued_bytes(fd, SIOCINQ);
+}
+
+size_t
+socket_unsent_bytes(int fd)
+{
+    return queued_bytes(fd, SIOCOUTQNSD);
+}
+
+size_t
+socket_unacked_bytes(int fd)
+{
+    return queued_bytes(fd, SIOCOUTQ);
+}
+
+void
+socket_set_reset(int fd, bool resets)
+{
+    const struct linger linger = {.l_onoff = resets, .l_linger = 0};
+    (void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &linger, sizeof linger);
+}
+
+void
+socket_reset(int fd)
+{
+    /* connect(2) documents this way to dissolve a connection. */
+    const struct sockaddr none = {.sa_family = AF_UNSPEC};
+    (void)connect(fd, &none, sizeof none);
 }
 
 struct ip_address

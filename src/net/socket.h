@@ -48,6 +48,16 @@ uint64_t socket_last_received_ms(int fd);
 uint64_t socket_reach_left_ms(int fd);
 /* Returns the number of received bytes that wait in the kernel, or 0 if that is unknown. */
 size_t socket_unread_bytes(int fd);
+/* Returns the number of written bytes that the kernel has yet to send, or 0 if that is unknown. */
+size_t socket_unsent_bytes(int fd);
+/* Returns the number of written bytes that the peer has yet to acknowledge, including the unsent
+ * ones, or 0 if that is unknown. */
+size_t socket_unacked_bytes(int fd);
+/* Sets whether closing the socket, or the end of the process, resets the connection and discards the
+ * unacknowledged output. */
+void socket_set_reset(int fd, bool resets);
+/* Resets the connection now. The descriptor stays open, and writes to it fail. */
+void socket_reset(int fd);
 /* Returns the IP address and port of a socket address. */
 struct ip_address socket_ip(const struct sockaddr_storage *address);
 /* Returns the local port of a socket, or 0 if it is not bound. */

@@ -87,6 +87,10 @@ struct protocol {
      * credential is no longer valid. May be NULL if the protocol does not check access
      * keys itself. */
     void (*check_access)(struct stream *s);
+    /* If the client only publishes and waits for no reply, writes the final output for a node that
+     * stops and returns true. src/net then resets the socket, but calls end() only when the pending
+     * requests have finished. May be NULL if the protocol never sets publishes_unconfirmed. */
+    bool (*announce_stop)(struct stream *s);
     /* Writes the protocol's final output, if any, when the node closes the
      * connection. */
     void (*end)(struct stream *s, enum close_reason reason);

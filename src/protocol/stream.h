@@ -117,6 +117,11 @@ struct stream {
     const char *close_detail;
     /* If true, the end of stream follows the last output only when the client closes or writes. */
     bool awaits_client_close;
+    /* If true, the connection ends with a TCP reset, even if the process dies, so that the next write
+     * of a client that does not read fails (decision "reset at the end"). */
+    bool ends_with_reset;
+    /* True once the client has published without asking for a reply. Requires ends_with_reset. */
+    bool publishes_unconfirmed;
     /* True once a login has succeeded. The limits for unauthenticated connections then
      * no longer apply. */
     bool is_authenticated;
@@ -204,6 +209,7 @@ struct stream {
     const _Atomic uint32_t *max_message_bytes; /* See stream_max_message_bytes(). */
 
     /* --- Shared, through the functions here and in output.h --- */
+    uint64_t discarded_bytes; /* The input that was ignored. src/net reports it at the end. */
     uint32_t pending_requests;
     size_t pending_bytes;
     size_t expected_bytes;    /* The estimated total size of the pending replies. */

@@ -9,7 +9,8 @@
 #include "server/server.h"
 
 #define TRANSFER_TIMEOUT_MS 3000 /* The maximum wait for a leadership transfer. */
-#define DRAIN_EXTRA_MS      1000 /* The extra wait for clients after drain-secs. */
+/* The wait after drain-secs for the clients that can lose nothing if the node exits. */
+#define DRAIN_EXTRA_MS      1000
 
 /* The maximum number of terms in which a stopping node tries to transfer its leadership.
  * Without this limit, two stopping nodes would pass the leadership back and forth until
@@ -37,7 +38,7 @@ begin_draining(struct node *n, bool is_leading, uint64_t now_ms)
     log_event(LOG_INFO, "node.draining", "clients=%llu drain_ms=%llu",
               (unsigned long long)counts.open_clients, (unsigned long long)drain_ms);
     net_drain(n->net, drain_ms);
-    n->drain_until_ms = now_ms + drain_ms + DRAIN_EXTRA_MS;
+    n->drain_until_ms = now_ms + drain_ms;
 }
 
 static bool
@@ -45,7 +46,8 @@ is_drained(const struct node *n, uint64_t now_ms)
 {
     struct net_counts counts;
     net_get_counts(n->net, &counts);
-    return counts.open_clients == 0 || now_ms >= n->drain_until_ms;
+    uint64_t extra_ms = counts.resetting_clients > 0 ? NET_DRAIN_EXTRA_MS : DRAIN_EXTRA_MS;
+    return counts.open_clients == 0 || now_ms >= n->drain_until_ms + extra_ms;
 }
 
 void

@@ -111,6 +111,9 @@ on_timer(struct timer *timer)
     case CONN_DUE_CLOSE:
         conn_drop(c, "close timed out");
         break;
+    case CONN_DUE_RESET:
+        conn_try_reset(c);
+        break;
     case CONN_DUE_LOGIN:
         if (c->stream.awaits_leader)
             conn_cut_off(c, CUTOFF_NODE, "The node has no leader.");

@@ -34,7 +34,8 @@ enum conn_state {
     CONN_PREAUTH, /* The protocol is running, but the client has not logged in. */
     CONN_OPEN,
     CONN_FLUSH, /* Sending the remaining output. Input is discarded. */
-    /* All output was sent. Input is discarded until the client closes. */
+    /* The socket has accepted all output. Input is discarded until the client closes, or until it is
+     * time for the reset (conn.resets). */
     CONN_LINGER,
     /* The socket is closed. The connection is freed at the end of the iteration. */
     CONN_DEAD,
@@ -44,6 +45,7 @@ enum conn_state {
 /* The reason why a connection's timer expired. If several apply, the first one is handled first. */
 enum conn_due {
     CONN_DUE_CLOSE,     /* The time in ends_ms has arrived. */
+    CONN_DUE_RESET,     /* It is time for conn_try_reset(). */
     CONN_DUE_LOGIN,     /* The client did not log in within no-reply-timeout-secs. */
     CONN_DUE_HANDSHAKE, /* It is time for conn_check_handshake(). */
     /* The client did not complete a message within message-timeout-secs. */
@@ -93,6 +95,9 @@ struct conn {
     /* True if a write to the socket has failed. The client's remaining input is still
      * processed until the time in ends_ms. */
     bool is_broken : 1;
+    bool resets : 1;      /* True if closing the socket resets the connection. */
+    bool is_stopping : 1; /* True if the socket is no longer read, because the node stops. */
+    bool is_cut_off : 1;  /* True if the node has ended the connection (conn_cutoff.c). */
     bool is_counted : 1; /* True if the close was counted in closes_total. */
     bool has_slot : 1;   /* True if the connection is counted in queue->connections. */
     /* True if the connection counts against its tenant's max-connections (net/slots.h). */
@@ -124,6 +129,7 @@ struct conn {
     uint64_t login_ms;
     /* The deadline in CONN_FLUSH, in CONN_LINGER or if is_broken is set. */
     uint64_t ends_ms;
+    uint64_t reset_check_ms; /* The time of CONN_DUE_RESET, or 0 if there is none. */
     /* The time at which the unanswered liveness probe was sent, or 0 if there is
      * none. */
     uint64_t probed_ms;

@@ -6,8 +6,13 @@
 #include "net/conn/conn_steps.h"
 
 #include "base/log.h"
+#include "net/socket.h"
 
 #include <stdio.h>
+
+/* The input with which a client answers a close, and which is therefore not reported as discarded. */
+#define CLOSE_REPLY_BYTES     32
+#define TLS_CLOSE_REPLY_BYTES 88
 
 /* Returns the login that has received the most messages, which stands for the connection's work. */
 static const struct login *
@@ -54,7 +59,24 @@ conn_record_cutoff(struct conn *c, enum cutoff cutoff, const char *detail)
 {
     if (cutoff == CUTOFF_NONE || c->state >= CONN_FLUSH)
         return;
+    c->is_cut_off = true;
+    c->stream.discarded_bytes += c->rest.size + c->stream.partial.held_bytes;
     conn_report_cutoff(c, find_main_login(c), cutoff, detail);
     LIST_FOREACH (node, &c->logins)
         CONTAINER_OF(node, struct login, in_conn)->account.cutoff = (uint8_t)cutoff;
+}
+
+void
+conn_report_discarded(struct conn *c)
+{
+    const struct stream *s = &c->stream;
+    if (!s->is_authenticated)
+        return;
+    uint64_t bytes = s->discarded_bytes + (c->is_cut_off ? socket_unread_bytes(c->fd) : 0);
+    if (bytes <= (s->is_plaintext ? CLOSE_REPLY_BYTES : TLS_CLOSE_REPLY_BYTES))
+        return;
+    c->worker->counts.discarded_bytes_total += bytes;
+    log_limited(s->publishes_unconfirmed ? LOG_WARN : LOG_INFO, "client.discarded",
+                "protocol=%s address=%s bytes=%llu", s->protocol->name, log_quote(s->peer_address),
+                (unsigned long long)bytes);
 }

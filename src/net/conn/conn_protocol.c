@@ -30,6 +30,8 @@ static void
 act_on(struct conn *c, uint64_t start)
 {
     struct stream *s = &c->stream;
+    if (s->ends_with_reset != c->resets)
+        conn_set_reset(c, s->ends_with_reset);
     if (s->pending_bytes != c->budgeted_bytes || c->retry_bytes > 0)
         conn_account_pending(c);
     if (s->is_authenticated && c->state == CONN_PREAUTH) {

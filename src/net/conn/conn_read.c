@@ -104,6 +104,8 @@ parse_input(struct conn *c, uint8_t *data, size_t size)
         size = c->rest.size;
     }
     size_t used = feed(c, data, size);
+    if (c->is_cut_off) /* conn_record_cutoff() has counted all of c->rest. */
+        c->stream.discarded_bytes += (uint64_t)(has_rest ? 0 : size) - used;
     if (!conn_is_reading(c))
         return;
     if (!has_rest) {
@@ -251,6 +253,7 @@ end_of_input(struct conn *c, const char *cause)
         stall(c);
         return;
     }
+    conn_set_reset(c, false);
     /* Reply with close_notify if that does not block. Queued output is discarded. */
     if (!c->is_blocked && c->ssl != NULL && (SSL_get_shutdown(c->ssl) & SSL_RECEIVED_SHUTDOWN) != 0)
         (void)SSL_shutdown(c->ssl);
@@ -262,6 +265,10 @@ conn_read(struct conn *c)
 {
     bool is_empty = false;
     const char *end = NULL;
+    if (c->is_stopping) {
+        conn_want_read(c, false);
+        return;
+    }
     if (c->stream.wants_heartbeats)
         conn_schedule_heartbeat(c);
     for (unsigned i = 0; i < READS_A_TICK && !is_empty; i++) {
@@ -358,10 +365,16 @@ conn_discard(struct conn *c)
             answer_close(c);
         if (got > 0) {
             c->worker->counts.received_bytes_total += (uint64_t)got;
-            continue;
+            c->stream.discarded_bytes += c->is_cut_off ? (uint64_t)got : 0;
+            if (!c->resets || !c->stream.publishes_unconfirmed)
+                continue;
+            conn_drop(c, "the input may be an unconfirmed publish");
+            return;
         }
         if (got < 0 && (errno == EAGAIN || errno == EINTR))
             return;
+        /* A client that has closed its direction can write nothing more, but may still read. */
+        conn_set_reset(c, false);
         if (got < 0)
             conn_drop(c, "reset by the client");
         else if (c->state == CONN_LINGER)

@@ -15,10 +15,13 @@
  *      ▼         ▼
  *    DEAD ◄──────┘     from any state: an error, a timeout or a slow consumer
  *
+ * A connection with stream.ends_with_reset sends no FIN. It stays in LINGER only until its output has
+ * reached the client (decision "reset at the end").
+ *
  * Invariants:
  * - C1: The protocol is called only between the end of the TLS handshake and FLUSH. It
  *   receives no input after stream.is_input_closed is set.
- * - C2: If wants_read is false in PREAUTH or OPEN, the connection is stalled or its
+ * - C2: If wants_read is false in PREAUTH or OPEN, the connection is stalled or stopping, or its
  *   input is closed. Code that ends a stall adds the connection to the ready list,
  *   because poll does not report input that is buffered in OpenSSL or c->rest.
  * - C3: A connection with unsent output is dirty, blocked with wants_write set, or
@@ -33,6 +36,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "net/deliver.h"
+#include "net/socket.h"
 
 #include <assert.h>
 #include <openssl/err.h>
@@ -78,6 +82,16 @@ conn_set_state(struct conn *c, enum conn_state state)
     c->has_slot = c->queue != NULL;
     if (c->has_slot)
         atomic_fetch_add(&c->queue->connections, 1);
+}
+
+void
+conn_set_reset(struct conn *c, bool resets)
+{
+    if (c->resets == resets)
+        return;
+    c->resets = resets;
+    c->worker->counts.resetting_clients += resets ? 1 : UINT64_MAX;
+    socket_set_reset(c->fd, resets);
 }
 
 void
@@ -223,6 +237,7 @@ get_deadlines(const struct conn *c, uint64_t ret_at_ms[CONN_DUE_NOTHING])
         ret_at_ms[due] = UINT64_MAX;
     ret_at_ms[CONN_DUE_HANDSHAKE] = if_set(c->handshake_check_ms);
     ret_at_ms[CONN_DUE_CLOSE] = close_deadline(c);
+    ret_at_ms[CONN_DUE_RESET] = if_set(c->reset_check_ms);
     if (c->state == CONN_FLUSH || c->state == CONN_LINGER)
         return;
     ret_at_ms[CONN_DUE_LOGIN] = login_deadline(c);
@@ -547,6 +562,7 @@ conn_drop(struct conn *c, const char *cause)
     conn_set_state(c, CONN_DEAD);
     close_protocol(c);
     conn_account(c);
+    conn_report_discarded(c);
     SSL_free(c->ssl); /* One iteration can drop thousands of connections, so do not defer this. */
     c->ssl = NULL;
     conn_report_closed(c);
@@ -562,6 +578,7 @@ conn_drop(struct conn *c, const char *cause)
     admission_close(c->pool, c->fd);
     c->fd = -1;
     w->counts.open_clients--;
+    w->counts.resetting_clients -= c->resets;
     forget_backlog(c);
     w->budget.pending_output_bytes -= c->output_bytes;
     c->tenant->output_bytes -= c->output_bytes;

@@ -142,6 +142,8 @@ void conn_after_append(struct conn *c, uint64_t start);
 /* Writes as much output as the socket accepts. Moves from CONN_FLUSH to CONN_LINGER
  * when all output is sent. */
 void conn_flush(struct conn *c);
+/* Resets a connection in CONN_LINGER if its output has left, and otherwise schedules another try. */
+void conn_try_reset(struct conn *c);
 /* Sends an RPC_PROGRESS for the login, unless memory is exhausted. */
 void conn_report_progress(struct conn *c, struct login *login);
 
@@ -192,6 +194,8 @@ void conn_report_cutoff(struct conn *c,
 /* Counts and logs why the node is about to end c, and stores the reason for the broker. detail is a
  * sentence for the log, or NULL. Does nothing for CUTOFF_NONE, or if c is already closing. */
 void conn_record_cutoff(struct conn *c, enum cutoff cutoff, const char *detail);
+/* Counts and logs the input that c has discarded. Call it once, before the socket is closed. */
+void conn_report_discarded(struct conn *c);
 
 /* --- conn_reserve.c --- */
 
@@ -231,6 +235,8 @@ void conn_end_throttle(struct conn *c);
 /* Changes the state and asserts that the transition is allowed. Entering CONN_OPEN
  * releases the limits for unauthenticated connections. */
 void conn_set_state(struct conn *c, enum conn_state state);
+/* Sets conn.resets. */
+void conn_set_reset(struct conn *c, bool resets);
 /* Ends the limits for unauthenticated connections. Further calls do nothing. */
 void conn_leave_admission(struct conn *c);
 /* Stops counting the connection against its tenant's max-connections, if it was

@@ -27,6 +27,8 @@
 /* The time to process the remaining input after a write has failed. */
 #define BROKEN_MS       10000
 #define REPORT_FRACTION 8
+/* The shortest pause between two calls of conn_try_reset(). */
+#define RESET_CHECK_MS  5
 
 void
 conn_report_progress(struct conn *c, struct login *login)
@@ -73,12 +75,12 @@ count_sent(struct conn *c)
 
 /* Handles a write error, which occurs if a client sends requests and closes without
  * reading. Its remaining input is still processed, unless so much output is pending
- * that the connection could stall. */
+ * that the connection could stall. A stopping connection has a deadline of its own. */
 static void
 fail(struct conn *c)
 {
     if (c->state != CONN_OPEN || !conn_is_reading(c) ||
-        conn_unsent_bytes(c) + c->backlog.output_bytes > OUTPUT_RECORD_BYTES) {
+        (!c->is_stopping && conn_unsent_bytes(c) + c->backlog.output_bytes > OUTPUT_RECORD_BYTES)) {
         conn_drop(c, "write failed");
     } else if (!c->is_broken) {
         c->is_broken = true;
@@ -160,6 +162,22 @@ write_out(struct conn *c)
     output_compact(&c->stream.out);
 }
 
+/* A reset ends the retransmissions, so it normally waits for the client's acknowledgement. The
+ * client's kernel may delay that until its next write, which must not be an unconfirmed publish. */
+void
+conn_try_reset(struct conn *c)
+{
+    uint64_t now_ms = worker_now_ms(c->worker);
+    size_t left_bytes =
+        c->stream.publishes_unconfirmed ? socket_unsent_bytes(c->fd) : socket_unacked_bytes(c->fd);
+    if (left_bytes == 0) {
+        conn_drop(c, "reset");
+        return;
+    }
+    c->reset_check_ms = now_ms + RESET_CHECK_MS + (now_ms - c->last_write_ms) / 8;
+    conn_set_deadline(c);
+}
+
 /* Enters CONN_LINGER after the last output. Shuts down TLS and TCP, unless the client must begin. */
 static void
 shut_down(struct conn *c)
@@ -184,7 +202,9 @@ shut_down(struct conn *c)
     if (!c->stream.is_revoked)
         c->ends_ms = worker_now_ms(c->worker) + LINGER_MS;
     conn_set_deadline(c);
-    if (!c->stream.awaits_client_close && shutdown(c->fd, SHUT_WR) != 0)
+    if (c->resets)
+        conn_try_reset(c);
+    else if (!c->stream.awaits_client_close && shutdown(c->fd, SHUT_WR) != 0)
         conn_drop(c, "reset by the client");
 }
 

@@ -384,6 +384,21 @@ client_of(const struct rpc_msg *rpc)
     return origin.client;
 }
 
+/* Returns true if rpc is the reply to a presettled publish outside a transaction. */
+static bool
+is_unconfirmed(const struct rpc_msg *rpc)
+{
+    struct amqp_origin origin = {0};
+    if (rpc->kind != RPC_PUBLISH && rpc->kind != RPC_TRANSACTION)
+        return false;
+    const struct request *r = CONTAINER_OF(rpc, const struct request, rpc);
+    if (rpc->kind == RPC_PUBLISH)
+        memcpy(&origin.transfer, r->context, sizeof origin.transfer);
+    else if (r->transaction->is_plain_publish && r->transaction->send_count > 0)
+        memcpy(&origin, r->context, sizeof origin);
+    return origin.transfer.is_settled;
+}
+
 /* Routes an RPC message to its link. RPC_PROBE is ignored, because AMQP has no ping
  * that all clients reply to. */
 static void
@@ -394,6 +409,7 @@ deliver(struct stream *s, struct rpc_msg *rpc)
     struct amqp_link *link =
         entry == NULL ? NULL : CONTAINER_OF(entry, struct amqp_link, in_connection);
     bool is_attached = link != NULL && !amqp_link_has_failed(link);
+    s->unconfirmed -= is_unconfirmed(rpc);
     if (rpc->kind == RPC_CLOSE) {
         on_close(a, link, rpc);
     } else if (rpc->kind <= RPC_REFUSED &&
@@ -478,6 +494,17 @@ check_access(struct stream *s)
     amqp_check_access(s->state);
 }
 
+/* A stopping node sends no close frame (decision "lost clients"), so there is nothing to write. */
+static bool
+announce_stop(struct stream *s)
+{
+    const struct amqp *a = s->state;
+    for (struct tree_node *n = tree_first(&a->links); n != NULL; n = tree_next(n))
+        if (!CONTAINER_OF(n, struct amqp_link, in_connection.node)->is_producer)
+            return false;
+    return s->pending_requests == s->unconfirmed && !a->is_due;
+}
+
 static void
 end(struct stream *s, enum close_reason reason)
 {
@@ -514,6 +541,7 @@ amqp_protocol(void)
         .deliver = deliver,
         .tick = tick,
         .check_access = check_access,
+        .announce_stop = announce_stop,
         .end = end,
     };
     return &protocol;

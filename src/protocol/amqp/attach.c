@@ -344,6 +344,7 @@ amqp_on_attach(struct amqp *a, struct amqp_session *session, const struct amqp_v
     if (link == NULL)
         return;
     link->is_producer = attach.is_producer;
+    a->stream->ends_with_reset |= link->is_producer;
     link->is_presettled = attach.send_mode == SEND_SETTLED;
     if (link->is_producer)
         link->delivery_count = attach.delivery_count;

@@ -173,10 +173,12 @@ publish_on_link(struct amqp *a, struct amqp_link *link, const struct publish_fie
 {
     struct request *r = amqp_link_request(
         a, link, RPC_PUBLISH, slice_of(&link->transfer, sizeof link->transfer), fields->body->size);
-    if (r != NULL)
-        r->publish = *fields;
-    else
+    if (r == NULL) {
         blob_put(fields->body);
+        return;
+    }
+    r->publish = *fields;
+    a->stream->unconfirmed += link->transfer.is_settled;
 }
 
 static void
@@ -383,10 +385,12 @@ amqp_on_transfer(struct amqp *a,
         begin_delivery(a, link, id, is_resumed);
     if (amqp_link_has_failed(link)) {
         /* Ignore the transfer, which may have been in transit when the link failed. */
+        a->stream->discarded_bytes += payload.size;
         amqp_transaction_fail(a, amqp_transaction_find(a, transaction), link->error);
         return;
     }
     transfer->is_settled = transfer->is_settled || is_settled;
+    a->stream->publishes_unconfirmed |= is_settled && transaction == AMQP_NO_TRANSACTION;
     if (transaction != AMQP_NO_TRANSACTION && transfer->transaction == AMQP_NO_TRANSACTION) {
         transfer->transaction = transaction;
         count_send(a, transaction, false);

@@ -93,5 +93,6 @@ amqp_relay_publish(struct amqp *a,
     }
     parts->is_plain_publish = true;
     parts->has_send_results = attributes_have_exchange(publish->fields.attributes_kind);
+    a->stream->unconfirmed += link->transfer.is_settled;
     amqp_transaction_submit(a, link, parts);
 }

@@ -201,6 +201,7 @@ on_close(struct amqp *a, struct amqp_fields *f)
         return;
     for (struct tree_node *n = tree_first(&a->links); n != NULL; n = tree_next(n))
         mark_orderly(CONTAINER_OF(n, struct amqp_link, in_connection.node), has_error);
+    a->stream->ends_with_reset = false;
     amqp_close(a, ENDING_CLOSE_HANDSHAKE, AMQP_NO_ERROR);
 }
 

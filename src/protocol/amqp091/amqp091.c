@@ -121,6 +121,7 @@ confirm_close(struct amqp091 *a)
 {
     amqp091_send_connection(a, &(struct amqp091_method){.id = AMQP091_CONNECTION_CLOSE_OK});
     a->stream->ending = ENDING_CLOSE_HANDSHAKE;
+    a->stream->ends_with_reset = false;
     /* amqp091-go can report an immediate end of stream as a failure of the connection. */
     a->stream->awaits_client_close = true;
 }
@@ -358,6 +359,23 @@ check_access(struct stream *s)
         amqp091_close(a, AMQP091_NO_METHOD, AMQP091_CONNECTION_FORCED, AMQP_REVOKED_TEXT);
 }
 
+static bool
+announce_stop(struct stream *s)
+{
+    struct amqp091 *a = s->state;
+    for (struct tree_node *n = tree_first(&a->channels); n != NULL; n = tree_next(n)) {
+        struct amqp091_channel *ch = CONTAINER_OF(n, struct amqp091_channel, in_connection.node);
+        if (!amqp091_channel_is_unconfirmed(ch) || ch->consumers != NULL)
+            return false;
+    }
+    if (a->phase == AMQP091_PHASE_CLOSING)
+        return false;
+    amqp091_send_connection(a, &(struct amqp091_method){.id = AMQP091_CONNECTION_CLOSE,
+                                                        .reply_code = AMQP091_CONNECTION_FORCED,
+                                                        .reply_text = slice_from_text("CONNECTION_FORCED - " AMQP_STOPPING_TEXT)});
+    return true;
+}
+
 static void
 end(struct stream *s, enum close_reason reason)
 {
@@ -383,6 +401,7 @@ amqp091_protocol(void)
         .deliver = deliver,
         .tick = tick,
         .check_access = check_access,
+        .announce_stop = announce_stop,
         .end = end,
     };
     return &protocol;

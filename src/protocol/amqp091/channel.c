@@ -15,6 +15,8 @@
 
 /* The work of a bind or unbind grows with the bindings, and all later requests wait for it. */
 #define PENDING_BINDS_MAX 8
+/* How long a closed channel ignores unconfirmed publishes, which may have been on their way. */
+#define DISCARDING_MS     3000
 
 struct amqp091_channel *
 amqp091_channel_find(const struct amqp091 *a, uint32_t number)
@@ -277,6 +279,22 @@ on_method(struct amqp091_channel *ch, const struct amqp091_method *m, struct sli
     }
 }
 
+/* Ignores a frame of a channel that the server has closed. A client that does not read would never
+ * learn that its publishes are lost, so its connection ends if they continue. */
+static void
+discard(struct amqp091_channel *ch, const struct amqp091_frame *f, enum amqp091_method_id id)
+{
+    struct stream *s = ch->connection->stream;
+    s->discarded_bytes += f->payload.size + AMQP091_FRAME_EXTRA_BYTES;
+    if (id != AMQP091_BASIC_PUBLISH || !amqp091_channel_is_unconfirmed(ch))
+        return;
+    if (ch->discarding_ms == 0)
+        ch->discarding_ms = s->tick->now_ms;
+    else if (s->tick->now_ms >= ch->discarding_ms + DISCARDING_MS)
+        amqp091_close(ch->connection, id, AMQP091_CHANNEL_ERROR,
+                      "the client keeps publishing on a channel that the server has closed");
+}
+
 void
 amqp091_channel_handle(struct amqp091 *a,
                        struct amqp091_channel *ch,
@@ -303,6 +321,8 @@ amqp091_channel_handle(struct amqp091 *a,
             amqp091_send(ch, &(struct amqp091_method){.id = AMQP091_CHANNEL_CLOSE_OK});
         if (id == AMQP091_CHANNEL_CLOSE || id == AMQP091_CHANNEL_CLOSE_OK)
             end(ch);
+        else
+            discard(ch, f, id);
     } else if (f->type != ch->expected_frame) {
         amqp091_close(
             a, ch->expected_frame == AMQP091_FRAME_METHOD ? AMQP091_NO_METHOD : ch->method_id,

@@ -110,6 +110,13 @@ void amqp091_count_replies(struct amqp091_channel *ch, uint32_t count);
 /* Handles the reply to amqp091_call(), amqp091_follow_chain() or amqp091_sync(). */
 void amqp091_call_replied(struct amqp091_channel *ch, const struct rpc_msg *reply);
 
+/* Returns true if the channel's publishes get no reply. */
+static inline bool
+amqp091_channel_is_unconfirmed(const struct amqp091_channel *ch)
+{
+    return !ch->is_confirming && !ch->is_transacted;
+}
+
 /* Returns the id of the client's access key, or AMQP091_GUEST for an anonymous client. */
 static inline struct slice
 amqp091_user_name(const struct amqp091 *a)

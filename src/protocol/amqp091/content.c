@@ -30,6 +30,7 @@ amqp091_content_clear(struct amqp091_channel *ch)
 void
 amqp091_on_publish(struct amqp091_channel *ch, const struct amqp091_method *m)
 {
+    ch->connection->stream->publishes_unconfirmed |= amqp091_channel_is_unconfirmed(ch);
     if (m->immediate) {
         amqp091_fail(ch, AMQP091_NOT_IMPLEMENTED, "immediate=true");
         return;

@@ -131,7 +131,7 @@ on_open(struct amqp091 *a, const struct amqp091_method *m)
         return;
     }
     IDENTITY_SET(a->host, host);
-    s->is_authenticated = true;
+    s->is_authenticated = s->ends_with_reset = true;
     /* RabbitMQ checks once in each interval, and thus allows up to three silent ones. */
     s->consumer_timeout_secs = 3 * a->heartbeat_ms / 1000;
     s->unresponsive_ms = a->heartbeat_ms / 2 * 3;

@@ -116,6 +116,7 @@ struct amqp091_channel {
     bool owes_close_ok;
     bool has_ended_links;
     bool drops_publishes;    /* True once the broker's reply to a publish has failed the channel. */
+    uint64_t discarding_ms;  /* When the closed channel first ignored a publish, or 0. */
     struct list_node in_due; /* See amqp091_schedule(). */
     struct list held;        /* The frames that wait. */
     struct rpc_msg *skipped; /* The request of the current method that the leader has skipped. */

@@ -401,6 +401,8 @@ fill_request(struct amqp091 *a, struct transaction *t)
         has_requeues = is_requeue(p);
         t->is_plain_publish = !is_commit(p);
         a->stream->pending_bytes -= body_bytes_of(p);
+        if (p->channel->drops_publishes)
+            a->stream->discarded_bytes += body_bytes_of(p);
         if (p->channel->drops_publishes || (is_commit(p) && !add_commit(t, p->channel))) {
             conclude(p);
             continue;

@@ -104,7 +104,7 @@ put_close(struct bytes *out,
     amqp091_put_method(out, channel, &m);
 }
 
-/* src/net discards the client's close-ok while the connection lingers. */
+/* The connection does not wait for the client's close-ok. */
 static PRINTF_LIKE(4, 0) void close_connection(struct amqp091 *a,
                                                enum amqp091_method_id method,
                                                enum amqp091_code code,
