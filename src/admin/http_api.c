@@ -247,7 +247,7 @@ admit_person(struct http_exchange *x, struct admin_request *q)
     struct bytes reason = {0};
     if (!q->has_begun && !sign_in_assume_key(x->options, x, q, &reason)) {
         bytes_put_u8(&reason, 0);
-        (void)fail(x, 403, (const char *)reason.data);
+        (void)fail(x, x->keys->may_be_old ? 503 : 403, (const char *)reason.data);
         bytes_fini(&reason);
         return NULL;
     }

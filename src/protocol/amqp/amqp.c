@@ -456,6 +456,12 @@ thread_free(void *context)
     mem_free(t);
 }
 
+static void
+drop_cb(struct stream *s)
+{
+    amqp_drop(s->state, AMQP_SUSPENDED_TEXT);
+}
+
 static void *
 open_state(struct stream *s)
 {
@@ -464,7 +470,7 @@ open_state(struct stream *s)
         return NULL;
     a->stream = s;
     a->context = s->thread_context;
-    amqp_user_init(&a->user, s);
+    amqp_user_init(&a->user, s, drop_cb);
     amqp_index_init(&a->sessions);
     amqp_index_init(&a->links);
     list_init(&a->due);

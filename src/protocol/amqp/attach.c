@@ -359,6 +359,8 @@ amqp_on_attach(struct amqp *a, struct amqp_session *session, const struct amqp_v
         error = amqp_filters_check(&attach.ours.filters, link->options, &a->context->filter_error);
     if (error.condition == NULL && !is_permitted(a, link, name))
         error = amqp_link_denial(link);
+    if (a->stream->ending != ENDING_NONE)
+        return;
     if (error.condition != NULL)
         send_attach_reply(a, link, &attach, error);
     else if (amqp_address_is_standard_exchange(&address))

@@ -19,9 +19,8 @@ bool
 amqp_may_share_topic_name(const struct amqp *a, struct slice name, uint16_t link_options)
 {
     char topic[STORED_NAME_BYTES + 1];
-    struct access_verdict verdict;
     return (link_options & LINK_JMS_TOPICS) && !name_is_topic(name) &&
-           amqp_user_may(&a->user, name_of_topic(name, topic), ACCESS_MANAGE, &verdict);
+           amqp_user_has(&a->user, name_of_topic(name, topic), ACCESS_MANAGE);
 }
 
 void

@@ -69,6 +69,8 @@ reject(struct amqp *a,
        struct amqp_error error)
 {
     struct amqp_transaction *t = amqp_transaction_find(a, transfer->transaction);
+    if (a->stream->ending != ENDING_NONE)
+        return;
     amqp_transaction_fail(a, t, error);
     if (!transfer->is_settled && !link->forbids_rejected)
         amqp_send_rejected(a, link, transfer->id,

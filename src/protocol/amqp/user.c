@@ -14,9 +14,9 @@ current_keys(const struct amqp_user *u)
 }
 
 void
-amqp_user_init(struct amqp_user *u, struct stream *s)
+amqp_user_init(struct amqp_user *u, struct stream *s, amqp_drop_cb *drop_cb)
 {
-    *u = (struct amqp_user){.stream = s, .credential = {.key = KEY_ANONYMOUS}};
+    *u = (struct amqp_user){.stream = s, .drop_cb = drop_cb, .credential = {.key = KEY_ANONYMOUS}};
 }
 
 /* Consumes and returns the bytes before the next NUL. If there is no NUL, empties rest
@@ -79,7 +79,7 @@ amqp_user_log_in(struct amqp_user *u, const struct amqp_claim *claim, enum auth_
     if (claim->id.size == 0)
         failure = (struct auth_failure){protocol, slice_from_text(""), "no access key id"};
     u->stream->ops->auth_failed(u->stream, &failure);
-    return AMQP_ACCESS_REFUSED;
+    return keys->may_be_old ? AMQP_ACCESS_SUSPENDED : AMQP_ACCESS_REFUSED;
 }
 
 enum amqp_access
@@ -102,8 +102,23 @@ amqp_user_may(const struct amqp_user *u,
 {
     if (u->id_size == 0)
         return true;
+    const struct access_keys *keys = current_keys(u);
+    const struct access_key *key = access_key_of(keys, u->credential);
+    if (key != NULL && access_check(key, name, needed, ret_verdict))
+        return true;
+    if (keys->may_be_old)
+        u->drop_cb(u->stream);
+    return false;
+}
+
+bool
+amqp_user_has(const struct amqp_user *u, struct slice name, uint8_t needed)
+{
+    struct access_verdict verdict;
+    if (u->id_size == 0)
+        return true;
     const struct access_key *key = access_key_of(current_keys(u), u->credential);
-    return key != NULL && access_check(key, name, needed, ret_verdict);
+    return key != NULL && access_check(key, name, needed, &verdict);
 }
 
 void

@@ -24,8 +24,12 @@ struct amqp_thread_context {
     struct filter_error filter_error; /* Why the latest invalid selector was rejected. */
 };
 
+/* Ends the connection in a way that makes its client reconnect. The stream stays valid. */
+typedef void amqp_drop_cb(struct stream *s);
+
 struct amqp_user {
     struct stream *stream;
+    amqp_drop_cb *drop_cb;
     uint8_t id_size; /* The length of the access key id, or 0 for an anonymous client. */
     char id[ACCESS_ID_BYTES];
     struct credential credential; /* Has KEY_ANONYMOUS for an anonymous client. */
@@ -46,11 +50,11 @@ struct amqp_claim {
 enum amqp_access {
     AMQP_ACCESS_GRANTED,
     AMQP_ACCESS_REFUSED,
-    AMQP_ACCESS_SUSPENDED, /* See access_keys.is_suspended. */
+    AMQP_ACCESS_SUSPENDED, /* The node lacks the current access keys, so it cannot decide. */
 };
 
 /* Initializes an anonymous user. */
-void amqp_user_init(struct amqp_user *u, struct stream *s);
+void amqp_user_init(struct amqp_user *u, struct stream *s, amqp_drop_cb *drop_cb);
 /* Parses the response of the SASL mechanism ANONYMOUS (RFC 4505), PLAIN (RFC 4616) or EXTERNAL (RFC
  * 4422). Returns a zeroed claim for any other mechanism. */
 struct amqp_claim amqp_claim_of(struct stream *s, struct slice mechanism, struct slice response);
@@ -61,11 +65,16 @@ amqp_user_log_in(struct amqp_user *u, const struct amqp_claim *claim, enum auth_
  * must close the connection. */
 enum amqp_access amqp_user_recheck(const struct amqp_user *u);
 /* Returns true if the client is anonymous, or if its access key may have a permission in `needed`
- * on the stored name. For an access key, sets *ret_verdict as access_check() does. */
+ * on the stored name. For an access key, sets *ret_verdict as access_check() does.
+ *
+ * If the node's access keys may be out of date, calls drop_cb before it returns false. The caller
+ * must report a denial only if stream.ending is still ENDING_NONE. */
 bool amqp_user_may(const struct amqp_user *u,
                    struct slice name,
                    uint8_t needed,
                    struct access_verdict *ret_verdict);
+/* Works like amqp_user_may() for a permission that is optional, and never calls drop_cb. */
+bool amqp_user_has(const struct amqp_user *u, struct slice name, uint8_t needed);
 
 /* Sets u->library from the connection properties "product" and "version", which may be empty. */
 void amqp_user_set_library(struct amqp_user *u, struct slice product, struct slice version);

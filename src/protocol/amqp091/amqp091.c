@@ -318,6 +318,12 @@ deliver(struct stream *s, struct rpc_msg *rpc)
 
 /* --- Protocol table --- */
 
+static void
+drop_cb(struct stream *s)
+{
+    amqp091_drop(s->state, AMQP_SUSPENDED_TEXT);
+}
+
 static void *
 open_state(struct stream *s)
 {
@@ -326,7 +332,7 @@ open_state(struct stream *s)
         return NULL;
     a->stream = s;
     a->options = &((const struct amqp_thread_context *)s->thread_context)->options;
-    amqp_user_init(&a->user, s);
+    amqp_user_init(&a->user, s, drop_cb);
     amqp_index_init(&a->channels);
     amqp_index_init(&a->clients);
     list_init(&a->due);

@@ -162,7 +162,7 @@ static PRINTF_LIKE(5, 0) void close_channel(struct amqp091_channel *ch,
                                             va_list arguments)
 {
     struct stream *s = ch->connection->stream;
-    if (ch->has_failed)
+    if (ch->has_failed || s->ending != ENDING_NONE)
         return;
     struct error_text error = format_error(code, format, arguments);
     put_close(&ch->close_frame, ch->number, ch->method_id, code, error.text);

@@ -179,18 +179,25 @@ finish(struct http_conn *c, struct http_exchange *x, struct http_io *io)
     c->saved_state = x->saved_state;
 }
 
+/* Replaces the response with an error in the format of the connection's handler. */
+static void
+put_refusal(const struct http_conn *c, struct http_exchange *x, unsigned status)
+{
+    http_response_plain(&x->response, status);
+    if (c->handler != NO_HANDLER && c->context->handlers[c->handler]->refuse != NULL) {
+        bytes_clear(&x->response.headers);
+        bytes_clear(&x->response.body);
+        c->context->handlers[c->handler]->refuse(x);
+    }
+}
+
 /* Sends an error response and ends the connection. request is NULL if it could not be
  * parsed or is no longer available. */
 static void
 refuse(struct http_conn *c, const struct http_request *request, unsigned status, struct http_io *io)
 {
     struct http_exchange x = exchange_of(c, request, io);
-    http_response_plain(&x.response, status);
-    if (c->handler != NO_HANDLER && c->context->handlers[c->handler]->refuse != NULL) {
-        bytes_clear(&x.response.headers);
-        bytes_clear(&x.response.body);
-        c->context->handlers[c->handler]->refuse(&x);
-    }
+    put_refusal(c, &x, status);
     c->framing.keeps_alive = false;
     finish(c, &x, io);
     c->handler = NO_HANDLER;
@@ -410,6 +417,8 @@ dispatch(struct http_conn *c, const struct http_request *request, struct http_io
     else if (!is_replied)
         http_response_plain(&x.response, 404);
     c->credential = x.credential;
+    if (api_request == NULL && x.response.status == 403 && io->keys != NULL && io->keys->may_be_old)
+        put_refusal(c, &x, 503); /* The leader may have the key or the permission. */
     if (api_request == NULL) {
         reply_now(c, &x, io);
         return;

@@ -105,6 +105,16 @@ START_TEST(permission_is_checked_for_each_message)
 }
 END_TEST
 
+START_TEST(keys_that_may_be_old_deny_nothing)
+{
+    rig_set_key(&rig, "secret", "", "demo:publish");
+    rig.keys->may_be_old = true;
+    send_frames(_i == 0 ? "TRANSFER(0 0) " TO("other") : "ATTACH('r' 5 yes _ _ SOURCE('other'))");
+    EXPECT("");
+    ck_assert_int_eq(rig.sockets.stream.cutoff, CUTOFF_NODE);
+}
+END_TEST
+
 START_TEST(queue_with_the_name_of_a_topic_needs_the_annotation_and_manage)
 {
     send_frames("TRANSFER(0 0) " QUEUE_MARK TO("news"));
@@ -149,6 +159,7 @@ suite_relay(void)
     tcase_add_test(tc, unroutable_presettled_message_detaches_the_link);
     tcase_add_test(tc, queue_with_the_name_of_a_topic_needs_the_annotation_and_manage);
     tcase_add_test(tc, message_above_the_size_limit_leaves_the_link_attached);
+    tcase_add_loop_test(tc, keys_that_may_be_old_deny_nothing, 0, 2);
     tcase_add_test(tc, permission_is_checked_for_each_message);
     tcase_add_loop_test(tc, transaction_reaches_all_destinations_or_none, 0, 2);
     suite_add_tcase(suite, tc);

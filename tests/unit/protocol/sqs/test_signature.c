@@ -84,6 +84,18 @@ START_TEST(one_changed_byte_is_refused)
 }
 END_TEST
 
+START_TEST(unknown_key_may_retry_while_the_keys_may_be_old)
+{
+    struct rig r;
+    rig_init(&r);
+    r.keys->may_be_old = true;
+    ck_assert_int_eq(atoi(rig_json(&r, "ListQueues", "{}")), 200);
+    r.id = "new";
+    ck_assert_int_eq(atoi(rig_json(&r, "ListQueues", "{}")), 503);
+    rig_fini(&r);
+}
+END_TEST
+
 START_TEST(each_reason_has_its_own_exception)
 {
     struct rig r;
@@ -288,6 +300,7 @@ suite_signature(void)
     TCase *real = tcase_create("recorded");
     tcase_set_timeout(real, 120);
     tcase_add_loop_test(real, requests_of_real_clients_are_accepted, 0, COUNT_OF(recorded));
+    tcase_add_test(real, unknown_key_may_retry_while_the_keys_may_be_old);
     tcase_add_loop_test(real, one_changed_byte_is_refused, 0, COUNT_OF(recorded));
     tcase_add_test(real, dot_segments_are_resolved_in_the_signed_path);
     suite_add_tcase(suite, real);
