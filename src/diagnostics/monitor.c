@@ -313,7 +313,8 @@ next_change_ms(const struct monitored_queue *sq, const struct queue *q, uint64_t
         next_ms = min_u64(next_ms, waiting_next_ms(q, now_ms));
     if (sq->problems.severity[PROBLEM_GROWING] != SEVERITY_NONE)
         next_ms = min_u64(next_ms, sq->checkpoint_ms + MINUTE_MS);
-    if (f->is_look_ahead_full || f->unreadable_segments > 0 || f->rejection_code != 0 ||
+    if (f->is_look_ahead_full || f->is_held || f->unreadable_segments > 0 ||
+        f->rejection_code != 0 ||
         (q->segments.count > 0 && f->waiting > 0 && f->consumers_ready + f->polls > 0))
         next_ms = min_u64(next_ms, now_ms + PAGING_VISIT_MS);
     return next_ms;

@@ -101,6 +101,16 @@ consumer_limit(struct problem_text *s, const struct problem_subject *of)
     bool is_setting = capacity > 0 && capacity < LIMIT_CAPACITY;
     bytes_printf(&s->text, "%s waiting while a consumer is at a limit of the server.",
                  phrase_counted(of->queue->waiting, "message").text);
+    if (of->queue->is_held && of->queue->consumer_limit == CONSUMER_UNLIMITED) {
+        bytes_put_text(&s->cause,
+                       "The node lacks the memory for the next message. Messages that "
+                       "consumers of any queue have yet to read or acknowledge cannot be "
+                       "paged out.");
+        advise(s, of,
+               "Find those consumers with 'holdfastctl consumer list'. Lower their prefetch "
+               "counts, or give the nodes more memory.");
+        return;
+    }
     if (is_memory)
         bytes_put_text(&s->cause, "Further unacknowledged messages would take the memory that "
                                   "publishers need.");

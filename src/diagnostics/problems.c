@@ -312,6 +312,16 @@ check_space(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
         now_ms);
 }
 
+static bool
+is_consumer_limited(const struct queue_sample *f, uint64_t now_ms)
+{
+    if (f->waiting == 0 || f->is_delivery_paused)
+        return false;
+    if (f->is_held && f->oldest_age_ms >= HELD_MS && now_ms >= f->delivered_ms + HELD_MS)
+        return true;
+    return f->consumer_limit != 0 && f->slowest_age_ms >= HELD_MS && f->consumers_ready == 0;
+}
+
 void
 problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
 {
@@ -330,10 +340,7 @@ problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t 
     check_waiting(p, f, now_ms);
     check_space(p, f, now_ms);
     set(p, PROBLEM_UNREADABLE, critical_if(f->unreadable_segments > 0, SEVERITY_NONE), now_ms);
-    set(p, PROBLEM_CONSUMER_LIMIT,
-        warn_if(f->consumer_limit != 0 && f->slowest_age_ms >= HELD_MS && f->waiting > 0 &&
-                f->consumers_ready == 0 && !f->is_delivery_paused),
-        now_ms);
+    set(p, PROBLEM_CONSUMER_LIMIT, warn_if(is_consumer_limited(f, now_ms)), now_ms);
     set(p, PROBLEM_LOOK_AHEAD, warn_if(f->is_look_ahead_full), now_ms);
     set(p, PROBLEM_MISSED, critical_if(is_recent(f->missed_ms, now_ms), SEVERITY_NONE),
         f->missed_ms);

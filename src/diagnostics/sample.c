@@ -59,6 +59,7 @@ read_backlog(struct queue_sample *f, const struct broker *b, const struct queue 
     f->unreadable_segments = (uint32_t)paging.unreadable_segments;
     f->unreadable_messages = paging.unreadable_messages;
     f->is_look_ahead_full = paging.is_at_look_ahead_limit;
+    f->is_held = memory_is_held(b, q);
     f->resident_percent =
         (uint32_t)(100 * memory_queue_used_bytes(q) / memory_queue_max_bytes(b, q));
     f->disk_bytes = q->topic != NULL ? topic_archive_bytes(q->topic) : q->counts.segment_bytes;

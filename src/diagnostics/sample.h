@@ -39,6 +39,7 @@ struct queue_sample {
     /* True if a consumer is idle because the leader has no memory to read further ahead for
      * a message key that is not blocked. */
     bool is_look_ahead_full;
+    bool is_held; /* True if lack of memory keeps a message from an idle consumer. */
     /* True if the next waiting message is a dead letter from another queue. */
     bool has_foreign_dead_letter;
     /* True if the queue's key-mode can make a message wait for other messages with the

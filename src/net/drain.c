@@ -6,7 +6,8 @@
  *
  * 1. The drain waits for a moment at which the node has read all of the connection's input.
  * 2. The connection stops reading (conn.is_stopping). If its client only publishes without confirms,
- *    the socket is reset now, because the client would otherwise go on writing to it.
+ *    the socket is reset now, because the client would otherwise go on writing to it. If the client
+ *    also waits for output, the socket is reset only when further input arrives.
  * 3. When all requests have their results, the connection closes. */
 #include "net/drain.h"
 
@@ -37,6 +38,13 @@ has_requests(const struct conn *c)
     return s->pending_requests > 0 || s->pending_bytes > 0 || (s->is_stalled && c->rest.size > 0);
 }
 
+static void
+reset_socket(struct conn *c)
+{
+    c->stream.discarded_bytes += socket_unread_bytes(c->fd);
+    socket_reset(c->fd);
+}
+
 /* Performs steps 1 and 2. Returns false if the connection must wait for a better moment. */
 static bool
 stop_reading(struct conn *c, bool may_wait)
@@ -52,10 +60,8 @@ stop_reading(struct conn *c, bool may_wait)
     conn_want_read(c, false);
     if (is_announced)
         conn_flush(c);
-    if (is_announced && c->state != CONN_DEAD) {
-        s->discarded_bytes += socket_unread_bytes(c->fd);
-        socket_reset(c->fd);
-    }
+    if (is_announced && c->state != CONN_DEAD)
+        reset_socket(c);
     return true;
 }
 
@@ -71,7 +77,8 @@ finish_conns(struct worker *w, size_t count)
         if (c->state >= CONN_FLUSH)
             continue; /* Already closing. */
         if (!c->is_stopping) {
-            if (count == 0 || (c->resets && !stop_reading(c, now_ms < w->drain_end_ms + INPUT_MS))) {
+            if (count == 0 ||
+                (c->resets && !stop_reading(c, now_ms < w->drain_end_ms + INPUT_MS))) {
                 has_more = true;
                 continue;
             }
@@ -80,6 +87,8 @@ finish_conns(struct worker *w, size_t count)
         if (c->state < CONN_PREAUTH || c->state == CONN_DEAD) {
             conn_drop(c, "drain");
         } else if (c->is_stopping && has_requests(c) && now_ms < w->drain_end_ms + RESULTS_MS) {
+            if (c->stream.publishes_unconfirmed && socket_unread_bytes(c->fd) > 0)
+                reset_socket(c);
             has_more = true;
         } else {
             conn_send_close(c, CLOSE_REASON_STOPPING);

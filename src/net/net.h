@@ -184,7 +184,7 @@ struct net_counts {
     /* The connections in any state, except those that still wait for a leader. */
     uint64_t open_clients;
     uint64_t resetting_clients; /* Those of them that will end with a reset. */
-    uint64_t pending_logins; /* Unauthenticated connections. */
+    uint64_t pending_logins;    /* Unauthenticated connections. */
     uint64_t accepted_total;
     uint64_t received_bytes_total; /* Socket bytes, including TLS overhead. */
     uint64_t sent_bytes_total;

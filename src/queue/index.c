@@ -85,6 +85,14 @@ count_waiting(struct queue *q, const struct message *m, uint64_t sign)
     }
 }
 
+/* Works like add_counts() for the counters of messages in flight. */
+static inline void
+count_in_flight(struct queue *q, const struct message *m, uint64_t sign)
+{
+    q->counts.in_flight += sign;
+    account_add(q->accounts, m->fields.account, ACCOUNT_IN_FLIGHT, sign * m->body->size);
+}
+
 void
 index_set_history_bytes(struct message *m, uint32_t bytes)
 {
@@ -107,7 +115,7 @@ unlink_from_state(struct queue *q, struct message *m)
     case MESSAGE_UNACKED:
         list_remove(&m->in_unacked);
         m->consumer->unacked_count--;
-        q->counts.in_flight--;
+        count_in_flight(q, m, UINT64_MAX);
         break;
     case MESSAGE_DEAD:
         q->counts.dead--;
@@ -115,7 +123,7 @@ unlink_from_state(struct queue *q, struct message *m)
         break;
     case MESSAGE_LEASED:
         leased_remove(q, m);
-        q->counts.in_flight--;
+        count_in_flight(q, m, UINT64_MAX);
         q->counts.leased--;
         break;
     }
@@ -135,7 +143,7 @@ link_unacked(struct queue *q, struct message *m)
         x->may_be_unsorted = true;
     list_push_back(&x->unacked, &m->in_unacked);
     x->unacked_count++;
-    q->counts.in_flight++;
+    count_in_flight(q, m, 1);
 }
 
 static int
@@ -195,7 +203,7 @@ link_to_state(struct queue *q, struct message *m)
         break;
     case MESSAGE_LEASED:
         leased_add(q, m);
-        q->counts.in_flight++;
+        count_in_flight(q, m, 1);
         q->counts.leased++;
         break;
     }
@@ -633,6 +641,9 @@ free_messages(struct state *s, struct tree *ids)
         account_add(&s->accounts, m->fields.account, ACCOUNT_MESSAGES,
                     message_shared_bytes(m) - message_cost_bytes(m));
         account_add(&s->accounts, m->fields.account, ACCOUNT_HEADROOM, -message_headroom_bytes(m));
+        if (m->state == MESSAGE_UNACKED || m->state == MESSAGE_LEASED)
+            account_add(&s->accounts, m->fields.account, ACCOUNT_IN_FLIGHT,
+                        -(uint64_t)m->body->size);
         m->state = MESSAGE_NONE;
         message_free(s, m);
     }

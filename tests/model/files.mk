@@ -73,6 +73,7 @@ tests_model_libsmall_a_SOURCES = \
 	src/broker/delivery/expiry.c \
 	src/broker/delivery/forward.c \
 	src/broker/publish/pending.c \
+	src/broker/core/memory.c \
 	src/broker/core/reads.c \
 	src/broker/topic/backfill.c \
 	src/broker/topic/fanout.c \

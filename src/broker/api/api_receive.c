@@ -69,8 +69,11 @@ static bool
 is_at_memory_limit(const struct broker *b, const struct queue *q, const struct api_request *request)
 {
     const struct message *m = waiting_ready(q, b->clock.time_ms);
-    return request->operation == API_RECEIVE && (request->flags & API_BROWSES) == 0 && m != NULL &&
-           dispatch_must_leave_memory(b, m);
+    bool is_held = request->operation == API_RECEIVE && (request->flags & API_BROWSES) == 0 &&
+                   m != NULL && dispatch_must_leave_memory(b, m);
+    if (is_held)
+        memory_note_held(b, q);
+    return is_held;
 }
 
 /* Returns true if a page-in is likely to give the request more messages than it gets now. */

@@ -655,6 +655,11 @@ limits_of(const struct step *s, const struct fetch *fetch, const struct backlog_
                        (!queue_forwards(s->q) || disk_space_allows_page_out(s->b));
     if (is_deletion)
         allowed_bytes = pager_available(s->b, g, MEMORY_DELETE);
+    /* A large message that dispatch would hold back must not take the publishers' memory either. */
+    if (!g->leader.is_trimmed && memory_is_at_reserve(s->b, charges_largest(g->charges), s->q))
+        allowed_bytes = min_u64(allowed_bytes, DEMAND_BYTES);
+    if (allowed_bytes < min_bytes && s->is_starved)
+        memory_note_held(s->b, s->q);
     if (allowed_bytes < min_bytes || fetch->quota_bytes == 0)
         return (struct page_in_limits){0};
     if (broker_is_contended(s->b))

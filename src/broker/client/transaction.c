@@ -503,6 +503,15 @@ check_names(struct commit *x, const struct transaction_send *send, const struct 
     return admission;
 }
 
+/* A send to a host has no target that could count a rejection of all its copies together. The first
+ * queue of the latest route then counts it. */
+static void
+blame_first_copy(struct commit *x)
+{
+    if (x->failed == NULL && route_latest(x->b)->count > 0)
+        x->failed = route_destination(x->b, 0)->queue;
+}
+
 /* Checks that the target of send i can accept it, and sets the send's result. Returns 0, or the
  * error code of SEND_FAILED. */
 static enum failure
@@ -518,6 +527,8 @@ check_send(struct commit *x, uint32_t i)
     else if (is_host(x, send->target))
         admission = check_names(x, send, &how);
     x->failed = route_latest(x->b)->failed;
+    if (admission.result == SEND_FAILED && admission.code != FAILURE_DENIED && lq == NULL)
+        blame_first_copy(x);
     send->result = (uint8_t)admission.result;
     send->code = (uint16_t)admission.code;
     return admission.result == SEND_FAILED ? admission.code : FAILURE_NONE;
@@ -537,7 +548,11 @@ keep_route(struct commit *x, uint32_t i)
         x->size_bytes += BATCH_RECORD_FIXED_BYTES + ROUTE_ENTRY_BYTES * x->routes[i].copies;
     else
         x->size_bytes += transaction_send_bytes(&x->t->sends[i].publish) * x->routes[i].copies;
-    return is_within_limits(x) ? FAILURE_NONE : FAILURE_TRANSACTION_SIZE;
+    if (is_within_limits(x))
+        return FAILURE_NONE;
+    if (queue_of(x, i) == NULL)
+        blame_first_copy(x);
+    return FAILURE_TRANSACTION_SIZE;
 }
 
 /* Stores a send to a host. Each copy logs the body, so the further ones overdraw the byte rate. */

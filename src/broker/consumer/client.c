@@ -176,7 +176,8 @@ client_set_presettled_bytes(struct broker *b, struct client *c, uint64_t bytes)
     if (bytes == c->presettled_bytes)
         return;
     account_add(&b->state->accounts, c->tenant->account, ACCOUNT_UNSENT,
-                bytes - c->presettled_bytes);
+                min_u64(bytes, MEMORY_POOLED_MAX_BYTES) -
+                    min_u64(c->presettled_bytes, MEMORY_POOLED_MAX_BYTES));
     b->presettled_bytes += bytes - c->presettled_bytes;
     c->lq->clients.presettled_bytes += bytes - c->presettled_bytes;
     c->presettled_bytes = bytes;

@@ -133,6 +133,7 @@ lease_messages(struct broker *b, const struct queue *q, struct api_request *requ
         required_batch = max_u64(required_batch, batch);
         describe(b, m, &request->messages[request->message_count++]);
     }
+    lq->dispatch.is_held &= request->message_count == 0;
     if (request->attempt != 0 && request->message_count > 0)
         attempts_add(b, lq, request);
     /* The new head may expire before the one that was leased. */

@@ -13,9 +13,14 @@
 #include <assert.h>
 
 /* This budget stands for no limit. Multiples of it do not overflow. */
-#define UNLIMITED_BYTES (UINT64_C(1) << 56)
+#define UNLIMITED_BYTES    (UINT64_C(1) << 56)
 /* A tenant is small while the free memory is at least this multiple of its usage. */
-#define SMALL_DIVISOR   4
+#define SMALL_DIVISOR      4
+/* Deliveries leave publishers this many of the largest messages. One is for the publish, one for the
+ * page-in that reaches this limit, and one for the overhead of both. */
+#define PUBLISHER_MESSAGES 3
+/* The duration of memory_is_held(). It lasts from one long poll to the next. */
+#define HELD_SECS          LIMIT_WAIT_SECS
 
 /* The limits of a need. The ceilings are in sixteenths of the budget. */
 static const struct need_limits {
@@ -48,7 +53,7 @@ static const struct pool_limits {
     [ACCOUNT_METADATA] = {8, 64u << 20},
     [ACCOUNT_WINDOWS] = {8, 96u << 20},
     /* These pools are additional to the budget. */
-    [ACCOUNT_UNSENT] = {8, 64u << 20},
+    [ACCOUNT_UNSENT] = {8, UNLIMITED_BYTES},
     [ACCOUNT_SELECTORS] = {16, 32u << 20},
     [ACCOUNT_GROUPS] = {16, 32u << 20},
     [ACCOUNT_THROTTLES] = {16, 32u << 20},
@@ -166,6 +171,48 @@ bool
 memory_fits_below_reserves(const struct broker *b, uint64_t size_bytes)
 {
     return size_bytes <= free_below(b, needs[MEMORY_STORE].ceiling);
+}
+
+bool
+memory_is_at_reserve(const struct broker *b, uint64_t account, const struct queue *q)
+{
+    uint64_t reserve_bytes = b->memory.budget_bytes / MEMORY_PER_MESSAGE_BYTE * PUBLISHER_MESSAGES;
+    return b->state->accounts.sum.bytes[ACCOUNT_IN_FLIGHT] > reserve_bytes &&
+           account_of(b, account)->bytes[ACCOUNT_IN_FLIGHT] > PREFETCH_MIN_BYTES &&
+           memory_available(b, MEMORY_STORE, account, q) < reserve_bytes;
+}
+
+bool
+memory_allows_unsent(const struct broker *b, const struct tenant *t, uint64_t size_bytes)
+{
+    if (size_bytes <= LIMIT_TEXT_MESSAGE_BYTES)
+        return true;
+    /* No counter has all unsent bytes of a tenant, but each of these two is an upper bound. */
+    uint64_t own_bytes =
+        min_u64(b->presettled_bytes, account_of(b, t->account)->bytes[ACCOUNT_UNSENT] *
+                                         (LIMIT_ENTRY_BYTES / MEMORY_POOLED_MAX_BYTES));
+    uint64_t spare_bytes = b->memory.has_pressure ? 0 : free_below(b, needs[MEMORY_SPARE].ceiling);
+    return own_bytes + size_bytes <=
+           max_u64(memory_pool_bytes(b, ACCOUNT_UNSENT),
+                   min_u64(spare_bytes, quota_limit(&t->quotas, QUOTA_STORED_BYTES)));
+}
+
+bool
+memory_is_held(const struct broker *b, const struct queue *q)
+{
+    const struct leader_queue *lq = leader_queue_peek(q);
+    return lq != NULL && lq->dispatch.is_held &&
+           (uint16_t)(b->clock.time_ms / 1000 - lq->dispatch.held_secs) <= HELD_SECS;
+}
+
+void
+memory_note_held(const struct broker *b, const struct queue *q)
+{
+    struct leader_queue *lq = leader_queue_use(q);
+    if (!memory_is_held(b, q))
+        queue_request_scan(lq->queue);
+    lq->dispatch.is_held = true;
+    lq->dispatch.held_secs = (uint16_t)(b->clock.time_ms / 1000);
 }
 
 /* --- Pools --- */

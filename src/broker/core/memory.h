@@ -33,6 +33,11 @@
 /* The bytes of the budget that a node needs for each byte of its largest message. The text of
  * FAILURE_MESSAGE_MEMORY states the resulting memory limit. */
 #define MEMORY_PER_MESSAGE_BYTE 32
+/* A presettled consumer counts in ACCOUNT_UNSENT with at most a full window and one further message
+ * of up to 1 MiB. memory_allows_unsent() admits larger messages. */
+#define MEMORY_POOLED_MAX_BYTES (LIMIT_LINK_UNSENT_BYTES + LIMIT_TEXT_MESSAGE_BYTES)
+/* A queue may have this much in flight, however little memory is left for publishes. */
+#define PREFETCH_MIN_BYTES (1u << 20)
 
 struct broker;
 
@@ -88,6 +93,20 @@ uint64_t memory_available(const struct broker *b,
 /* Returns true if size_bytes fit without the last eighth of the budget, which is kept for small
  * tenants and for progress. */
 bool memory_fits_below_reserves(const struct broker *b, uint64_t size_bytes);
+
+/* Returns true if the account must settle messages before q delivers more than PREFETCH_MIN_BYTES of
+ * its messages to any consumer (decision "memory for messages in flight"). */
+bool memory_is_at_reserve(const struct broker *b, uint64_t account, const struct queue *q);
+
+/* Returns true if a message of size_bytes may leave its queue and wait until a presettled consumer of
+ * the tenant reads it (decision "unsent deliveries"). The caller also checks the pool. */
+bool memory_allows_unsent(const struct broker *b, const struct tenant *t, uint64_t size_bytes);
+
+/* Records for the operator that lack of memory keeps a message of q from an idle consumer. */
+void memory_note_held(const struct broker *b, const struct queue *q);
+
+/* Returns true if memory_note_held() was called recently, and q has delivered nothing since. */
+bool memory_is_held(const struct broker *b, const struct queue *q);
 
 /* Returns 0 if the tenant may store `charge`, with the need MEMORY_STORE. t is NULL for the
  * operator. The errors are:

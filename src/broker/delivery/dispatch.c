@@ -28,11 +28,7 @@
 #include <assert.h>
 
 /* How long the drain of a passive link waits for a page-in that makes no progress. */
-#define DRAIN_WAIT_MS 10000
-/* A queue may have this much in flight, however little memory is left for publishes. */
-#ifndef PREFETCH_MIN_BYTES /* The model test lowers it. */
-#define PREFETCH_MIN_BYTES (1u << 20)
-#endif
+#define DRAIN_WAIT_MS           10000
 #define MEMORY_RECHECK_MS       250
 /* The unsent bytes of a tenant's only presettled consumer while the cluster is contended. */
 #define PRESETTLED_WINDOW_BYTES (UINT64_C(192) << 10)
@@ -446,6 +442,7 @@ deliver_to(struct broker *b, struct consumer *consumer, struct message *m)
 {
     struct leader_queue *lq = consumer->lq;
     lq->dispatch.prefers_polls = true;
+    lq->dispatch.is_held = false;
     throttle_count_delivery(b, lq, m);
     if (m->delivery.shared_losses > 0 || m->delivery.solo_losses > 0)
         consumer = isolation_select(b, consumer, m);
@@ -470,45 +467,73 @@ first_consumer(const struct leader_queue *lq)
     return CONTAINER_OF(first, struct consumer, in_ready);
 }
 
+/* Estimates the size of the messages in flight of a queue that has a resident message. */
+static uint64_t
+in_flight_bytes(const struct queue *q)
+{
+    return memory_queue_used_bytes(q) / (q->counts.messages - q->counts.paged) *
+           q->counts.in_flight;
+}
+
+static bool
+would_take_reserve(const struct broker *b, const struct message *m)
+{
+    return memory_is_at_reserve(b, m->fields.account, m->queue) &&
+           in_flight_bytes(m->queue) + m->body->size > PREFETCH_MIN_BYTES;
+}
+
 bool
 dispatch_must_leave_memory(const struct broker *b, const struct message *m)
 {
-    const struct queue *q = m->queue;
-    uint64_t bytes =
-        memory_queue_used_bytes(q) / (q->counts.messages - q->counts.paged) * q->counts.in_flight;
-    return bytes > PREFETCH_MIN_BYTES &&
-           bytes / 2 > memory_available(b, MEMORY_STORE, m->fields.account, q);
+    uint64_t bytes = in_flight_bytes(m->queue);
+    return would_take_reserve(b, m) ||
+           (bytes > PREFETCH_MIN_BYTES &&
+            bytes / 2 > memory_available(b, MEMORY_STORE, m->fields.account, m->queue));
 }
 
-/* Restricts the consumer and returns true if it must settle a message before it gets m, which may
+static void
+hold(struct broker *b, struct consumer *consumer, enum restriction restriction, bool is_idle)
+{
+    work_charge(b, WORK_VISIT_STEPS);
+    if (is_idle)
+        memory_note_held(b, consumer->lq->queue);
+    consumer_restrict(b, consumer, restriction, b->clock.time_ms + MEMORY_RECHECK_MS);
+    consumer_update(b, consumer);
+}
+
+/* Restricts the consumer and returns true if messages must be settled before it gets m, which may
  * be NULL. */
 static bool
 pace_prefetch(struct broker *b, struct consumer *consumer, const struct message *m)
 {
-    if (consumer->session->unacked_count == 0 || m == NULL || !dispatch_must_leave_memory(b, m))
+    bool is_idle = consumer->session->unacked_count == 0;
+    if (m == NULL || !(is_idle ? would_take_reserve(b, m) : dispatch_must_leave_memory(b, m)))
         return false;
-    consumer_restrict(b, consumer, RESTRICTION_MEMORY, b->clock.time_ms + MEMORY_RECHECK_MS);
-    consumer_update(b, consumer);
+    hold(b, consumer, RESTRICTION_MEMORY, is_idle);
     return true;
 }
 
 /* Restricts a presettled consumer and returns true if its next delivery must wait
  * (decision "unsent deliveries"). The window shrinks as the tenant's unsent bytes grow, but always
- * admits one message. */
+ * admits one message. m may be NULL. */
 static bool
-pace_presettled(struct broker *b, struct consumer *consumer)
+pace_presettled(struct broker *b, struct consumer *consumer, const struct message *m)
 {
     const struct client *c = consumer->client;
     uint64_t tenant_bytes =
         account_find(&b->state->accounts, c->tenant->account)->bytes[ACCOUNT_UNSENT];
+    if (tenant_bytes == 0)
+        return false;
+    /* A selective consumer may get another message than m. */
+    uint64_t size_bytes = m == NULL || consumer->selective != NULL
+                              ? min_u64(memory_message_max_bytes(b), LIMIT_MESSAGE_BYTES)
+                              : m->body->size;
     bool is_full = broker_is_contended(b) && unsent_bytes(c) * tenant_bytes >=
                                                  PRESETTLED_WINDOW_BYTES * PRESETTLED_WINDOW_BYTES;
-    if (tenant_bytes == 0 ||
-        (!is_full && memory_pool_allows(b, ACCOUNT_UNSENT, c->tenant->account, 1)))
+    if (!is_full && memory_pool_allows(b, ACCOUNT_UNSENT, c->tenant->account, 1) &&
+        memory_allows_unsent(b, c->tenant, size_bytes))
         return false;
-    work_charge(b, WORK_VISIT_STEPS);
-    consumer_restrict(b, consumer, RESTRICTION_UNSENT, b->clock.time_ms + MEMORY_RECHECK_MS);
-    consumer_update(b, consumer);
+    hold(b, consumer, RESTRICTION_UNSENT, unsent_bytes(c) == 0 && m != NULL);
     return true;
 }
 
@@ -516,7 +541,8 @@ pace_presettled(struct broker *b, struct consumer *consumer)
 static bool
 pace(struct broker *b, struct consumer *consumer, const struct message *m)
 {
-    return consumer->is_presettled ? pace_presettled(b, consumer) : pace_prefetch(b, consumer, m);
+    return consumer->is_presettled ? pace_presettled(b, consumer, m)
+                                   : pace_prefetch(b, consumer, m);
 }
 
 /* Offers m, the first message of the queue, to a consumer or a long poll. */

@@ -55,6 +55,8 @@ struct dispatch_queue {
     /* If set, the next message goes to a long poll, if there is one, and not to a
      * consumer. */
     bool prefers_polls;
+    bool is_held;       /* True from memory_note_held() until the next delivery. */
+    uint16_t held_secs; /* The low bits of the time of the last memory_note_held(). */
 };
 
 /* Assigns ready messages to consumers and long polls, and schedules another call if
@@ -97,9 +99,9 @@ void dispatch_settings_changed(struct broker *b, struct leader_queue *lq);
 /* Returns how many paged-out messages the waiting consumers and receive requests of a starved
  * queue can take now, from 1 to max. */
 uint64_t dispatch_demand(const struct broker *b, const struct leader_queue *lq, uint64_t max);
-/* Returns true if the queue of the waiting message m has twice as much in flight as the publisher of
- * m may still store (decision "memory for messages in flight"). m may then go only to a consumer
- * that has nothing in flight. */
+/* Returns true if the waiting message m must wait for memory_is_at_reserve(), or if its queue has
+ * twice as much in flight as its publisher may still store. In the second case, m may still go to a
+ * consumer that has nothing in flight. */
 bool dispatch_must_leave_memory(const struct broker *b, const struct message *m);
 /* Returns true if the consumer can accept a message now. */
 bool consumer_is_ready(const struct consumer *consumer);

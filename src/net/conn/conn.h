@@ -98,8 +98,8 @@ struct conn {
     bool resets : 1;      /* True if closing the socket resets the connection. */
     bool is_stopping : 1; /* True if the socket is no longer read, because the node stops. */
     bool is_cut_off : 1;  /* True if the node has ended the connection (conn_cutoff.c). */
-    bool is_counted : 1; /* True if the close was counted in closes_total. */
-    bool has_slot : 1;   /* True if the connection is counted in queue->connections. */
+    bool is_counted : 1;  /* True if the close was counted in closes_total. */
+    bool has_slot : 1;    /* True if the connection is counted in queue->connections. */
     /* True if the connection counts against its tenant's max-connections (net/slots.h). */
     bool has_tenant_slot : 1;
     bool is_unresponsive : 1; /* True after stream.unresponsive_ms without input. */

@@ -34,6 +34,11 @@
 #define LONG_BYTES       OUTPUT_RECORD_BYTES
 #define WAKES_PER_TICK   16
 #define SILENT_MAX_MS    2000
+/* Replaces SILENT_MAX_MS for a large message. Such a message exceeds the socket's buffers, so its
+ * upload pauses whenever a client with an event loop computes. The lower limit applies while
+ * another tenant waits. */
+#define LARGE_SILENT_MS  60000
+#define SHARED_SILENT_MS 10000
 /* A client with a reservation is too slow if its message takes longer than
  * SILENT_MAX_MS plus 1 ms for each SLOWEST_RATE bytes. */
 #define SLOWEST_RATE     64
@@ -184,16 +189,31 @@ conn_wake_wait_list(struct worker *w)
 }
 
 static bool
-is_too_slow(const struct conn *c, uint64_t now_ms)
+is_too_slow(const struct conn *c, uint64_t silent_ms, uint64_t now_ms)
 {
-    uint64_t enough_ms = SILENT_MAX_MS + buffered_bytes(c) / SLOWEST_RATE;
+    uint64_t enough_ms = silent_ms + buffered_bytes(c) / SLOWEST_RATE;
     /* While the server has paused reading, the client is at fault only if it caused the
      * pause by not reading its output. */
     if (c->stream.is_stalled)
         return c->is_blocked && c->stream.pending_requests == 0 && !conn_is_drained(c) &&
                now_ms >= c->stalled_ms + SILENT_MAX_MS;
-    return now_ms >= c->stream.active_ms + SILENT_MAX_MS ||
+    return now_ms >= c->stream.active_ms + silent_ms ||
            now_ms >= c->stream.partial.since_ms + enough_ms;
+}
+
+/* Returns the tenant of the connections that wait to continue a large message, or NULL unless there
+ * is exactly one. */
+static const struct budget_tenant *
+find_only_large_waiter(const struct thread_budget *s)
+{
+    const struct budget_tenant *only = NULL;
+    LIST_FOREACH (node, &s->large_waiters) {
+        const struct budget_tenant *t = CONTAINER_OF(node, struct conn, in_large_waiters)->tenant;
+        if (only != NULL && t != only)
+            return NULL;
+        only = t;
+    }
+    return only;
 }
 
 static void
@@ -204,11 +224,13 @@ on_wait_timer(struct timer *timer)
     bool has_large_waiters = !list_is_empty(&w->budget.large_waiters);
     if (list_is_empty(&w->budget.input_waiters) && !has_large_waiters)
         return;
+    const struct budget_tenant *only_waiter = find_only_large_waiter(&w->budget);
     LIST_FOREACH_SAFE (node, &w->budget.long_messages) {
         struct conn *c = CONTAINER_OF(node, struct conn, in_long);
         bool is_in_the_way =
             c->large_bytes > 0 ? has_large_waiters : budget_must_yield(&w->budget, c->tenant);
-        if (is_in_the_way && is_too_slow(c, now_ms))
+        uint64_t large_ms = c->tenant == only_waiter ? LARGE_SILENT_MS : SHARED_SILENT_MS;
+        if (is_in_the_way && is_too_slow(c, c->large_bytes > 0 ? large_ms : SILENT_MAX_MS, now_ms))
             conn_send_close(c, CLOSE_REASON_TOO_SLOW);
     }
     timers_set(&w->timers, timer, now_ms + POLL_INTERVAL_MS);

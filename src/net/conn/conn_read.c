@@ -104,8 +104,11 @@ parse_input(struct conn *c, uint8_t *data, size_t size)
         size = c->rest.size;
     }
     size_t used = feed(c, data, size);
-    if (c->is_cut_off) /* conn_record_cutoff() has counted all of c->rest. */
-        c->stream.discarded_bytes += (uint64_t)(has_rest ? 0 : size) - used;
+    /* If this input has caused a cutoff, conn_record_cutoff() has counted all of c->rest. */
+    if (c->is_cut_off && has_rest)
+        c->stream.discarded_bytes -= used;
+    else if (c->is_cut_off)
+        c->stream.discarded_bytes += size - used;
     if (!conn_is_reading(c))
         return;
     if (!has_rest) {

@@ -70,7 +70,8 @@ conn_watch_silence(struct conn *c)
 static bool
 is_paused_by_node(const struct conn *c)
 {
-    return c->stream.is_input_closed || c->is_stopping || (c->stream.is_stalled && !c->is_blocked) ||
+    return c->stream.is_input_closed || c->is_stopping ||
+           (c->stream.is_stalled && !c->is_blocked) ||
            (c->stream.is_busy && c->stream.pending_bytes > 0);
 }
 

@@ -209,7 +209,12 @@ send_transfer(struct amqp *a, struct amqp_session *session, const struct amqp_he
     /* delivery-tag */
     amqp_put_binary(f.out, slice_of(sending->delivery->id.b, UUID_SIZE));
     amqp_put_uint(f.out, 0); /* message-format */
-    amqp_put_bool(f.out, link->is_presettled);
+    /* The field `settled`. The delivery may have been settled since its first frame, and false would
+     * then be an error. */
+    if (header != NULL || link->is_presettled)
+        amqp_put_bool(f.out, link->is_presettled);
+    else
+        amqp_put_nulls(f.out, 1);
     amqp_put_bool(f.out, has_more);
     amqp_frame_end(&f, 6);
     if (header != NULL)

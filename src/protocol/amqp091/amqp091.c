@@ -376,9 +376,11 @@ announce_stop(struct stream *s)
     }
     if (a->phase == AMQP091_PHASE_CLOSING)
         return false;
-    amqp091_send_connection(a, &(struct amqp091_method){.id = AMQP091_CONNECTION_CLOSE,
-                                                        .reply_code = AMQP091_CONNECTION_FORCED,
-                                                        .reply_text = slice_from_text("CONNECTION_FORCED - " AMQP_STOPPING_TEXT)});
+    amqp091_send_connection(
+        a, &(struct amqp091_method){
+               .id = AMQP091_CONNECTION_CLOSE,
+               .reply_code = AMQP091_CONNECTION_FORCED,
+               .reply_text = slice_from_text("CONNECTION_FORCED - " AMQP_STOPPING_TEXT)});
     return true;
 }
 

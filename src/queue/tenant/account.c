@@ -224,6 +224,8 @@ recount_messages(struct accounts *all, const struct tree *ids)
                     message_cost_bytes(m) - message_shared_bytes(m));
         account_add(all, m->fields.account, ACCOUNT_HEADROOM, message_headroom_bytes(m));
         account_add(all, m->fields.account, ACCOUNT_COPIES, message_shared_bytes(m));
+        if (m->state == MESSAGE_UNACKED || m->state == MESSAGE_LEASED)
+            account_add(all, m->fields.account, ACCOUNT_IN_FLIGHT, m->body->size);
     }
 }
 

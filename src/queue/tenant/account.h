@@ -48,9 +48,10 @@ enum account_counter {
     ACCOUNT_SUBSCRIPTIONS, /* The subscriptions with their filters. */
     /* The bytes by which the histories of the resident messages can still grow. */
     ACCOUNT_HEADROOM,
-    ACCOUNT_QUEUES,   /* The tenant's queues and topics without their contents. */
-    ACCOUNT_SEGMENTS, /* The manifest entries of the tenant's backlogs and archives. */
-    ACCOUNT_SESSIONS, /* The saved sessions of the tenant's queues. */
+    ACCOUNT_IN_FLIGHT, /* The bodies of the messages in flight, which other counters include. */
+    ACCOUNT_QUEUES,    /* The tenant's queues and topics without their contents. */
+    ACCOUNT_SEGMENTS,  /* The manifest entries of the tenant's backlogs and archives. */
+    ACCOUNT_SESSIONS,  /* The saved sessions of the tenant's queues. */
     /* The remaining counters belong to the broker, and are 0 on a follower. */
     ACCOUNT_SELECTORS,
     ACCOUNT_GROUPS, /* The message groups and exclusions of selective consumers. */

@@ -65,9 +65,6 @@ struct topic {
     uint32_t subscription_count;
     uint32_t reader_count;
     uint32_t reader_capacity;
-    /* The bitmap of a MATCHES record, until the PUBLISH record that follows it in the same log
-     * entry is applied. Otherwise all zero. */
-    uint8_t matches[MATCHES_BYTES];
     /* The archive position and sequence number that the next message will get. */
     struct cursor end;
     uint64_t last_ms; /* The acceptance time of the last message. It never decreases. */
@@ -80,6 +77,9 @@ struct topic {
     uint32_t first;
     uint32_t count;
     uint32_t capacity;
+    /* The bitmap of a MATCHES record, until the PUBLISH record that follows it in the same log
+     * entry is applied. Otherwise all zero. */
+    uint8_t matches[MATCHES_BYTES];
     uint64_t account; /* The account of the topic's tenant, which pays for the manifest. */
 };
 

@@ -5,6 +5,7 @@
 
 #include "base/limits.h"
 #include "broker/backlog/scan_window.h"
+#include "broker/core/memory.h"
 #include "broker/topic/archive.h"
 #include "queue/task.h"
 #include "queue/topic/topic.h"
@@ -23,6 +24,7 @@ extern struct world_limits world_limits;
 #undef ARCHIVE_SEGMENT_BYTES
 #undef ARCHIVE_READ_BYTES
 #undef WINDOW_BYTES
+#undef PREFETCH_MIN_BYTES
 
 #define LIMIT_BULK_MESSAGES   (world_limits.bulk)
 #define TASK_STEP_MESSAGES    (world_limits.task_step)

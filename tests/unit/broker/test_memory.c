@@ -392,6 +392,32 @@ START_TEST(messages_in_flight_leave_memory_to_publish_and_to_drain)
 }
 END_TEST
 
+/* Each worker takes one job, from a common queue or from a queue of its own. */
+START_TEST(workers_with_one_job_each_can_publish_the_next)
+{
+    enum { WORKERS = 40, JOB_BYTES = 1200000 };
+    const unsigned queues = _i == 0 ? 1 : WORKERS;
+    bool is_held = false;
+    begin_with(32 * JOB_BYTES, RESIDENT_BYTES);
+    for (unsigned i = 0; i < queues; i++)
+        create_queue(w, name_of(i).text);
+    for (unsigned i = 0; i < WORKERS; i++)
+        send_to(name_of(i % queues).text, 1, JOB_BYTES);
+    for (unsigned i = 0; i < WORKERS; i++) {
+        take(BY_LINK, name_of(i % queues).text, i, 1);
+        for (unsigned k = 0; k < 10; k++)
+            tick(1);
+    }
+    ck_assert_uint_ge(w->state->accounts.sum.bytes[ACCOUNT_IN_FLIGHT], 16 * JOB_BYTES);
+    for (unsigned i = 0; i < queues; i++)
+        is_held |= memory_is_held(w->b, news_queue(&n, name_of(i).text));
+    ck_assert(is_held);
+    send_to("q0", 3, JOB_BYTES);
+    send_to("demo", 10, 1000);
+    ck_assert_uint_eq(drain("demo"), 10);
+}
+END_TEST
+
 /* Publishes a short message that counts as counted_bytes, and returns the code. */
 static unsigned
 publish_counted(uint32_t counted_bytes)
@@ -870,6 +896,7 @@ suite_memory(void)
     tcase_add_test(tc, idle_queues_give_up_their_first_messages_when_memory_is_short);
     tcase_add_test(tc, many_publishers_in_turn_leave_memory_for_page_in);
     tcase_add_loop_test(tc, messages_in_flight_leave_memory_to_publish_and_to_drain, 0, TAKERS);
+    tcase_add_loop_test(tc, workers_with_one_job_each_can_publish_the_next, 0, 2);
     tcase_add_loop_test(tc, the_budget_limits_the_size_of_a_message, 0, 3);
     tcase_add_loop_test(tc, the_size_of_the_disk_limits_the_size_of_a_message, 0, 3);
     tcase_add_test(tc, a_long_poll_at_the_limit_is_not_repeated_at_once);

@@ -57,6 +57,7 @@ on_line(struct stream *s, struct slice line)
         s->is_busy = true;
         s->is_retrying = line.data[0] == 'T';
         s->unconfirmed = s->is_retrying;
+        s->ends_with_reset |= s->is_retrying;
         size_t size = s->is_retrying ? strtoul((const char *)rest.data, NULL, 10) : line.size;
         stream_send_request(s, r, size, 3);
     } else if (memcmp(line.data, "GET ", 4) == 0) {

@@ -551,6 +551,20 @@ START_TEST(large_uploads_block_neither_each_other_nor_shorter_messages)
 }
 END_TEST
 
+START_TEST(a_large_upload_may_pause_while_others_wait)
+{
+    struct worker *w = &uploads.worker;
+    for (size_t i = 0; i < 2; i++)
+        uploads.conns[i].stream.active_ms = uploads.conns[i].stream.partial.since_ms = 1000;
+    ck_assert(upload(0, 9000) && upload(0, 12000));
+    ck_assert(!upload(1, 9000));
+    uploads.conns[1].stream.is_stalled = true;
+    w->tick.now_ms += 59000;
+    timers_run(&w->timers, w->tick.now_ms);
+    ck_assert_int_eq(uploads.conns[0].state, CONN_OPEN);
+}
+END_TEST
+
 START_TEST(a_large_upload_waits_for_the_pending_requests)
 {
     uploads.worker.budget.pending_bytes = 17u << 20;
@@ -659,6 +673,7 @@ suite_limits(void)
     t = tcase_create("uploads");
     tcase_add_checked_fixture(t, set_up_uploads, tear_down_uploads);
     tcase_add_test(t, large_uploads_block_neither_each_other_nor_shorter_messages);
+    tcase_add_test(t, a_large_upload_may_pause_while_others_wait);
     tcase_add_test(t, a_large_upload_waits_for_the_pending_requests);
     tcase_add_test(t, blocked_large_messages_delay_only_large_uploads);
     tcase_add_test(t, blocked_messages_are_exempt_from_the_request_budget_only_up_to_a_limit);

@@ -3,6 +3,7 @@
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/api_helpers.h"
 
+#include "broker/consumer/client.h"
 #include "broker/core/internal.h"
 #include "queue/message/message_history.h"
 
@@ -545,6 +546,28 @@ START_TEST(presettled_links_that_do_not_read_share_a_pool)
 }
 END_TEST
 
+/* The large messages exceed the pool of 64 MiB, unless the tenant has a lower quota. */
+START_TEST(unread_large_messages_do_not_stop_other_presettled_links)
+{
+    static const uint8_t huge[16000000] = {'a'};
+    uint32_t link = FIRST;
+    w.b->memory.budget_bytes = 512u << 20;
+    if (_i == 1)
+        quota_set(&client_find(w.b, 0, link_conn(PUBLISHER))->tenant->quotas, QUOTA_STORED_BYTES,
+                  2 * sizeof huge);
+    for (; world_queue(&w)->counts.messages == 0 && link < FIRST + 20; link++) {
+        world_send(&w, publish_request(slice_of(huge, sizeof huge), ""));
+        attach_presettled(link);
+        (void)drain_output();
+    }
+    ck_assert_uint_eq(w.b->presettled_bytes / sizeof huge, _i == 1 ? 4 : 12);
+    ck_assert(memory_is_held(w.b, world_queue(&w)));
+    const struct tenant *t = client_find(w.b, 0, link_conn(FIRST))->tenant;
+    ck_assert(memory_pool_allows(w.b, ACCOUNT_UNSENT, t->account, LIMIT_LINK_UNSENT_BYTES));
+    ck_assert(memory_allows_unsent(w.b, t, LIMIT_TEXT_MESSAGE_BYTES));
+}
+END_TEST
+
 Suite *
 suite_link(void)
 {
@@ -575,6 +598,7 @@ suite_link(void)
     tcase_add_test(tc, a_presettled_delivery_counts_as_queue_memory_until_it_is_sent);
     tcase_add_test(tc, a_presettled_drain_has_a_small_window_beside_another_queue);
     tcase_add_test(tc, presettled_links_that_do_not_read_share_a_pool);
+    tcase_add_loop_test(tc, unread_large_messages_do_not_stop_other_presettled_links, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
 }

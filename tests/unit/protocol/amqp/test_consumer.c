@@ -200,6 +200,22 @@ START_TEST(drain_reply_follows_its_messages_when_the_window_opens)
 }
 END_TEST
 
+START_TEST(a_revoked_delivery_does_not_continue_as_unsettled)
+{
+    struct record_settings_set change = {1, {{SETTING_ACK_TIMEOUT_SECS, 5}}};
+    uint64_t batch;
+    ck_assert_int_eq(broker_set_settings(rig.world.b, slice_from_text("demo"), &change, &batch),
+                     ST_OK);
+    publish("DATA*100000*", 0);
+    send_frames("FLOW(0 1 0 0 0 0 1)");
+    EXPECT("TRANSFER(0 0 * 0 no yes) HEADER(*) ...");
+    rig_wait(&rig, 6000);
+    EXPECT("DISPOSITION(no 0 0 yes)");
+    send_frames("FLOW(1 1 0 0)");
+    EXPECT("TRANSFER(0 0 * 0 _ no) ...");
+}
+END_TEST
+
 START_TEST(cancelled_drain_consumes_no_credit)
 {
     send_frames(DRAIN(0, 5) ";" CREDIT(0, 5));
@@ -368,6 +384,7 @@ suite_consumer(void)
     tcase_add_test(tc, a_release_just_before_a_detach_counts_once);
     tcase_add_test(tc, a_release_in_transit_at_the_ack_timeout_does_not_end_the_next_delivery);
     tcase_add_test(tc, drain_reply_follows_its_messages_when_the_window_opens);
+    tcase_add_test(tc, a_revoked_delivery_does_not_continue_as_unsettled);
     tcase_add_test(tc, cancelled_drain_consumes_no_credit);
     tcase_add_test(tc, presettled_messages_wait_for_credit_rather_than_get_lost);
     tcase_add_test(tc, output_to_a_stalled_receiver_is_bounded_despite_credit);

@@ -437,6 +437,63 @@ START_TEST(dead_letter_for_a_moved_queue_does_not_block_the_others)
 }
 END_TEST
 
+START_TEST(copies_that_are_too_large_together_are_counted)
+{
+    enum { BODY_BYTES = 9 << 20 };
+    const uint64_t *rejected = world_queue(&r->world)->totals.rejected;
+    char *body = mem_calloc(1, BODY_BYTES + 1);
+    SEND(r, 1, QUEUE_DECLARE, .queue = LITERAL("work"));
+    EXPECT("1:queue.declare-ok");
+    publish_with_copy("demo", "work", memset(body, 'a', BODY_BYTES));
+    mem_free(body);
+    EXPECT("1:basic.nack(1)");
+    ck_assert_uint_eq(rejected[REJECTED_TOO_LARGE], 1);
+}
+END_TEST
+
+/* The node has suspended its keys, or has only an old copy, before it tells the connection. */
+START_TEST(keys_that_may_be_old_deny_nothing)
+{
+    rig_set_key(r, "secret", "", "other:publish");
+    r->keys->may_be_old = true;
+    r->keys->is_suspended = _i >= 2;
+    r->keys->count = _i >= 2 ? 0 : r->keys->count;
+    if (_i % 2 == 0)
+        rig091_publish(r, 1, "", "demo", "a");
+    else
+        SEND(r, 1, BASIC_CONSUME, .queue = LITERAL("demo"));
+    EXPECT("");
+    ck_assert_int_eq(r->sockets.stream.cutoff, CUTOFF_NODE);
+}
+END_TEST
+
+START_TEST(unknown_key_may_retry_while_the_keys_may_be_old)
+{
+    rig091_init(r, true);
+    r->keys->may_be_old = true;
+    EXPECT("0:connection.start");
+    SEND(r, 0, CONNECTION_START_OK, .mechanism = LITERAL("PLAIN"),
+         .response = LITERAL("\0new\0secret"));
+    EXPECT("0:connection.close(320)");
+    teardown();
+}
+END_TEST
+
+START_TEST(unconfirmed_publishes_on_a_closed_channel_end_the_connection)
+{
+    uint16_t channel = (uint16_t)_i;
+    rig091_publish(r, channel, "missing", "", "x");
+    EXPECT(channel == 1 ? "1:channel.close(404)" : "2:channel.close(404)");
+    rig_wait(r, 10000);
+    publish(channel, "a");
+    EXPECT("");
+    rig_wait(r, 3000);
+    publish(channel, "b");
+    EXPECT(channel == 1 ? "" : "0:connection.close(504)");
+    ck_assert_str_eq(stored(), "");
+}
+END_TEST
+
 START_TEST(silent_client_gets_three_heartbeat_intervals)
 {
     ck_assert_uint_eq(r->sockets.stream.consumer_timeout_secs, 3 * 60);
@@ -486,6 +543,7 @@ main(void)
     Suite *suite = suite_create("connection");
     TCase *tc = tcase_create("handshake");
     tcase_add_loop_test(tc, login_needs_valid_credentials, 0, COUNT(logins));
+    tcase_add_test(tc, unknown_key_may_retry_while_the_keys_may_be_old);
     tcase_add_loop_test(tc, handshake_cannot_be_skipped, 0, 2);
     tcase_add_loop_test(tc, invalid_limit_or_host_is_refused, 0, 3);
     suite_add_tcase(suite, tc);
@@ -502,6 +560,9 @@ main(void)
     tcase_add_test(tc, publish_waits_unread_while_the_tenant_retains_too_much);
     tcase_add_loop_test(tc, each_logged_copy_counts_against_the_byte_rate, 0, 2);
     tcase_add_test(tc, dead_letter_for_a_moved_queue_does_not_block_the_others);
+    tcase_add_test(tc, copies_that_are_too_large_together_are_counted);
+    tcase_add_loop_test(tc, keys_that_may_be_old_deny_nothing, 0, 4);
+    tcase_add_loop_test(tc, unconfirmed_publishes_on_a_closed_channel_end_the_connection, 1, 3);
     tcase_add_test(tc, silent_client_gets_three_heartbeat_intervals);
     tcase_add_test(tc, stopping_node_tells_the_client_to_reconnect);
     tcase_add_test(tc, transaction_takes_effect_at_its_commit);

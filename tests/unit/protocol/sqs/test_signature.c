@@ -89,9 +89,9 @@ START_TEST(unknown_key_may_retry_while_the_keys_may_be_old)
     struct rig r;
     rig_init(&r);
     r.keys->may_be_old = true;
-    ck_assert_int_eq(atoi(rig_json(&r, "ListQueues", "{}")), 200);
+    ck_assert_mem_eq(rig_json(&r, "ListQueues", "{}"), "200", 3);
     r.id = "new";
-    ck_assert_int_eq(atoi(rig_json(&r, "ListQueues", "{}")), 503);
+    ck_assert_mem_eq(rig_json(&r, "ListQueues", "{}"), "503", 3);
     rig_fini(&r);
 }
 END_TEST
