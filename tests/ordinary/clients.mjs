@@ -17,6 +17,12 @@ const java = (name) => ({
   toolchain: "java",
   command: ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", "java/classes:java/libraries/*", name],
 });
+// tests/frameworks/install unpacks Debian's packages into php/tools.
+const php = (file) => ({
+  toolchain: "php",
+  command: ["php/tools/usr/bin/php8.2", "-n", "-dextension=php/tools/usr/lib/php/20220829/amqp.so", `php/${file}.php`],
+  env: { LD_LIBRARY_PATH: ["x86_64", "aarch64"].map((name) => `php/tools/usr/lib/${name}-linux-gnu`).join(":") },
+});
 
 /** `graceSecs` is how long a worker lets its job continue after SIGTERM, according to its documents. */
 export const CLIENTS = {
@@ -25,6 +31,7 @@ export const CLIENTS = {
   "py-amqp": { protocol: "amqp091", ...python("with_py_amqp") },
   celery: { protocol: "amqp091", graceSecs: Infinity, ...python("with_celery") },
   amqplib: { protocol: "amqp091", ...javascript("with_amqplib") },
+  php: { protocol: "amqp091", ...php("with_amqp") },
   spring: { protocol: "amqp091", graceSecs: 5, ...java("WithSpring") },
   jms: { protocol: "amqp", graceSecs: Infinity, ...java("WithJms") },
   boto3: { protocol: "sqs", ...python("with_boto3") },

@@ -1,10 +1,13 @@
 // The habits of the clients, and the scenarios of each form of the suite.
 import assert from "node:assert/strict";
+import { sleep } from "../e2e/lib/harness.mjs";
 import { CLIENTS } from "./clients.mjs";
 
 const JOB_SECS = 90;
 const LONG_JOB_SECS = 31 * 60;
 const IDLE_SECS = 30 * 60;
+const FOLLOWED_SECS = 15; // All workers have started by then.
+const UNCONFIRMED_EVERY_MS = 50;
 const RECONNECT_SECS = 20; // By then, a library has noticed the last restart and has reconnected.
 // These alarms are true of a queue whose messages wait for minutes behind a busy worker.
 const WAITING = ["growing", "backlog", "HoldfastBacklogOld"];
@@ -111,6 +114,31 @@ export const HABITS = {
     await s.waitUntilFinished(2 * count);
   },
 
+  /** Sixteen workers meet a backlog of large jobs, and publish a small follow-up job before each ack. The jobs and the
+   * node's memory have a quarter of the sizes 16 MiB and 2 GiB. */
+  async "follow-up"(s) {
+    await s.startPublisher();
+    repeat(45, () => s.submitWithFollowUp(FOLLOWED_SECS, 4 << 20));
+    await s.waitUntilSent();
+    await Promise.all(repeat(16, () => s.startWorker({ PREFETCH: "10" })));
+    await s.waitUntilFinished(10 * FOLLOWED_SECS);
+  },
+
+  /** The publisher never reads. At each disconnection, only the publishes that are on their way may be lost. */
+  async "restart-unconfirmed"(s, { restart }) {
+    const submit = () => (s.submit().startsMax = Infinity);
+    await s.start();
+    await s.settle();
+    s.explainedAlarms.push(...WAITING);
+    await meetRestart(s, restart, () => (submit(), sleep(UNCONFIRMED_EVERY_MS)));
+    const lost = await s.writeOffLostJobs();
+    const { disconnections } = s.publisher;
+    console.log(`note ${s.name}: ${lost} of ${s.jobs.length} publishes were lost in ${disconnections} disconnections`);
+    assert.ok(disconnections > 0, "the publisher has not noticed the restart");
+    assert.ok(lost <= disconnections * (s.route === "haproxy" ? 3 : 1), `${lost} publishes were lost`);
+    s.isRestarting = false;
+  },
+
   /** A job of our libraries survives the restart of every node. */
   "restart-job": (s, { long, restart }) => runJob(s, long ? LONG_JOB_SECS : JOB_SECS, restart),
 
@@ -133,7 +161,8 @@ export const HABITS = {
   },
 };
 
-const ALL = Object.keys(CLIENTS);
+// The PHP program has only the habit of a publisher without confirms.
+const ALL = Object.keys(CLIENTS).filter((name) => name !== "php");
 const LIBRARIES = ["c", "go", "javascript", "python"];
 const except = (...names) => ALL.filter((name) => !names.includes(name));
 const MAIN = except("pika-threaded", "py-amqp");
@@ -143,6 +172,8 @@ export const FULL = [
   ["restart-job", "direct", LIBRARIES],
   ["restart", "direct", LIBRARIES],
   ["restart", "haproxy", MAIN],
+  ["restart-unconfirmed", "direct", ["php"]],
+  ["restart-unconfirmed", "haproxy", ["php"]],
   // A blocking pika worker would miss its heartbeats for longer than its protocol allows.
   ["long-job", "direct", except("pika", ...LIBRARIES)],
   ["long-job", "haproxy", ["pika-threaded", "py-amqp", "celery", "jms", "python"]],
@@ -158,6 +189,7 @@ export const FULL = [
   ["blocked-loop", "direct", ["javascript"]],
   ["blocked-loop", "haproxy", ["javascript"]],
   ["job", "direct", ["pika", "amqplib", "boto3"]],
+  ["follow-up", "small-node", ["amqplib"]],
   ["sigterm-late", "direct", ["celery", "jms", ...LIBRARIES]],
   ["sigterm", "direct", MAIN],
 ];
@@ -167,6 +199,8 @@ export const SHORT = [
   ["restart-job", "direct", ["c", "python"]],
   ["restart", "direct", ["javascript"]],
   ["restart", "haproxy", ["pika", "amqplib"]],
+  ["restart-unconfirmed", "direct", ["php"]],
+  ["restart-unconfirmed", "haproxy", ["php"]],
   ["prefetch", "direct", ["pika", "celery"]],
   ["prefetch", "haproxy", ["pika"]],
   ["blocked-loop", "direct", ["javascript"]],
@@ -176,5 +210,6 @@ export const SHORT = [
   ["idle", "haproxy", ["amqplib"]],
   ["never-reads", "direct", ["py-amqp"]],
   ["slow-link", "slow-link", ["amqplib", "c"]],
+  ["follow-up", "small-node", ["amqplib"]],
   ["sigterm", "direct", ["pika", "python"]],
 ];

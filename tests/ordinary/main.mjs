@@ -44,7 +44,9 @@ async function play(s, restart) {
   // CI can starve a node for longer than the two seconds after which our libraries replace a silent connection.
   s.mayTimeOut = options.short;
   try {
-    await s.run(server, () => HABITS[s.habit](s, { long: !options.short, restart }));
+    await s.run(s.route === "small-node" ? smallNode : server, () =>
+      HABITS[s.habit](s, { long: !options.short, restart }),
+    );
     report(s.name);
   } catch (error) {
     s.hasFailed = true;
@@ -75,6 +77,8 @@ rmSync(LOGS, { recursive: true, force: true });
 mkdirSync(LOGS, { recursive: true });
 if (toolchains.includes("javascript")) installJavaScriptLibrary();
 const server = await (options.rabbitmq ? RabbitMQ.start() : Holdfast.start(toolchains.includes("java")));
+const needsSmallNode = !options.rabbitmq && scenarios.some(({ route }) => route === "small-node");
+const smallNode = needsSmallNode ? await Holdfast.startSmall() : server;
 const alarms = options.rabbitmq ? undefined : new Alarms(server, scenarios, options.prometheus);
 
 const playing = await playRestart(scenarios.filter(meetsRestart));

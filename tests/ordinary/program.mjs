@@ -18,6 +18,8 @@ export const log = (name, line) => appendFileSync(`${LOGS}/${name}.log`, `${new 
 /** A process with its children. It emits "line" for each line of its standard output, and "exit" with a description
  * of its status, which is then also in `status`. */
 export class Program extends EventEmitter {
+  disconnections = 0; // The number of established connections that a client has lost.
+
   /** Starts the command with additional environment variables. Its output goes to the log `logName`, after `label`. */
   constructor(logName, label, [file, ...args], env = {}) {
     super();

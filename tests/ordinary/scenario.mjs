@@ -33,7 +33,7 @@ export class Scenario {
   #programs = [];
   #fault;
 
-  /** `route` is "direct", "haproxy" or "slow-link". */
+  /** `route` is "direct", "haproxy", "slow-link" or "small-node". */
   constructor(habit, clientName, route) {
     this.name = `${habit}-${clientName}${route === "haproxy" ? "-haproxy" : ""}`;
     this.habit = habit;
@@ -104,6 +104,8 @@ export class Scenario {
   #onLine(program, label, line) {
     const [event, ...words] = line.split(" ");
     const job = this.jobs[words[0]];
+    if (event === "disconnected" && program.isConnected) program.disconnections++;
+    if (["ready", "disconnected"].includes(event)) program.isConnected = event === "ready";
     if (event === "ready") program.readyWords = words;
     else if (event === "sent") job.isSent = true;
     else if (event === "finished") Object.assign(job, { isFinished: true, finishedAt: performance.now() });
@@ -127,12 +129,36 @@ export class Scenario {
     this.#fault ??= new Error(text);
   }
 
-  /** Passes a job to the publisher, and returns its record. The job takes `secs`, and its message has `bytes`. */
-  submit(secs = 0, bytes = 100) {
+  #addJob() {
     const job = { id: this.jobs.length, starts: 0, startsMax: 1, submittedAt: performance.now() };
     this.jobs.push(job);
-    this.publisher.child.stdin.write(`${`${job.id} ${secs} `.padEnd(bytes, "x")}\n`);
     return job;
+  }
+
+  /** Passes a job to the publisher, and returns its record. The job takes `secs`, and its message has `bytes`. */
+  submit(secs = 0, bytes = 100, words = "") {
+    const job = this.#addJob();
+    this.publisher.child.stdin.write(`${`${job.id} ${secs} ${words}`.padEnd(bytes, "x")}\n`);
+    return job;
+  }
+
+  /** Submits a job whose worker publishes another one. */
+  submitWithFollowUp(secs, bytes) {
+    const followUp = Object.assign(this.#addJob(), { isSent: true });
+    return this.submit(secs, bytes, `then ${followUp.id} `);
+  }
+
+  /** Waits until the worker has finished a job that follows all others. Resolves to the number of jobs that have never
+   * arrived, which count as finished afterwards. */
+  async writeOffLostJobs() {
+    await this.waitUntilSent();
+    const last = this.submit();
+    await this.waitUntil(() => last.isFinished, "the last job is finished");
+    await until(() => this.server.isEmpty(this.name), 1000 * PATIENCE_SECS, 500);
+    await this.pause(1); // The worker's last lines may still be in its pipe.
+    const lost = this.jobs.filter((job) => !job.isFinished);
+    for (const job of lost) Object.assign(job, { isFinished: true, finishedAt: job.submittedAt });
+    return lost.length;
   }
 
   /** Waits until the condition holds, which should take about `secs`. Throws the first fault of the scenario. */

@@ -17,6 +17,7 @@ import { BUILT, LOGS, Program, log } from "./program.mjs";
 
 const run = promisify(execFile);
 const CTL = program("ctl", "holdfastctl");
+const SMALL_DATA_KIB = (512 + 384) << 10; // Of a data limit, 384 MiB do not count as memory.
 const withLogin = (url, { id, secret }) => url.replace("//", `//${id}:${encodeURIComponent(secret)}@`);
 
 export class Holdfast {
@@ -35,10 +36,18 @@ export class Holdfast {
     return server;
   }
 
-  #stop() {
+  /** Starts a single node with little memory, for a habit that fills it. */
+  static async startSmall() {
+    const server = new Holdfast();
+    server.cluster = await Cluster.up({ nodes: 1, dataKiB: SMALL_DATA_KIB });
+    process.on("exit", () => server.#stop("small-node"));
+    return server;
+  }
+
+  #stop(name = "node") {
     this.haproxy?.kill();
-    writeFileSync(`${LOGS}/haproxy.log`, this.haproxy?.log ?? "");
-    for (const { id, dir } of this.cluster.info.nodes) copyFileSync(`${dir}/log`, `${LOGS}/node${id}.log`);
+    if (this.haproxy) writeFileSync(`${LOGS}/haproxy.log`, this.haproxy.log ?? "");
+    for (const { id, dir } of this.cluster.info.nodes) copyFileSync(`${dir}/log`, `${LOGS}/${name}${id}.log`);
     this.cluster.down();
   }
 

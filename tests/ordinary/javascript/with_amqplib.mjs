@@ -12,6 +12,11 @@ async function consume(channel) {
     async (message) => {
       if (!message) throw new Error("the server has cancelled the consumer");
       await runJob(String(message.content));
+      const [, followUp] = /^\S+ \S+ then (\d+)/.exec(message.content.toString("utf8", 0, 100)) ?? [];
+      if (followUp) {
+        channel.sendToQueue(QUEUE, Buffer.from(`${followUp} 0 x`), { persistent: true });
+        await channel.waitForConfirms();
+      }
       if (isOpen && !process.env.NO_ACKS) channel.ack(message);
     },
     { noAck: Boolean(process.env.NO_ACKS) },
