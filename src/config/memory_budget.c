@@ -42,10 +42,10 @@
 #define OUTPUT_MAX       (32 * MIB)
 #define PENDING_MAX      (8 * MIB)
 #define PARTS_MIN        4
-/* A node gets one network thread by default for each such part of its memory limit. Whatever its
- * share, a thread must admit whole messages, so large uploads can take about 100 MiB on each. */
+/* A node gets one network thread by default for each THREAD_BYTES of its memory limit. Whatever
+ * its share, a thread must admit whole messages, so large uploads can take about 100 MiB on each. */
 #define THREAD_BYTES     (512 * MIB)
-/* The core thread cannot keep more network threads busy. */
+/* Every message also passes through the core thread, so more threads are unlikely to help. */
 #define AUTO_THREADS_MAX 8
 #define CONNECTION_BYTES (20 << 10) /* The memory of an idle TLS connection. */
 #define HANDSHAKE_BYTES  (64 << 10) /* The memory of a connection during its TLS handshake. */

@@ -17,7 +17,7 @@ import { Load } from "../drills/lib/support/load.mjs";
 const { values, positionals } = parseArgs({ options: { queues: { type: "string" } }, allowPositionals: true });
 const rounds = Number(positionals[0] ?? 50);
 const ctl = program("ctl", "holdfastctl");
-const cluster = await Cluster.up({ nodes: 3, set: { "election-timeout-ms": 1000 } }); // The server's default.
+const cluster = await Cluster.up({ nodes: 3, set: { "election-timeout-ms": 1000, "network-threads": 0 } }); // The defaults.
 const { nodes } = cluster.info;
 
 function ask(node, ...args) {

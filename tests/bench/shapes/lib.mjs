@@ -65,7 +65,7 @@ export class Cluster {
       nodes,
       "--base-port",
       port,
-      ...Object.entries(set).flatMap((pair) => ["--set", pair.join("=")]),
+      ...Object.entries({ "network-threads": 0, ...set }).flatMap((pair) => ["--set", pair.join("=")]),
     ];
     process.on("exit", () => this.remove());
     this.start(preload && { ...preload, SHAPE_AGE_FILE: this.ageFile, LD_PRELOAD: this.buildPreload() });

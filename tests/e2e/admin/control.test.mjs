@@ -200,7 +200,8 @@ test("declarations that wait for a hung leader do not delay an operator's comman
   cluster.run("pause", String(leader));
   try {
     for (const c of workers) c.send({ cmd: "queue declare", name: "jobs" });
-    await control(); // The node has read the declarations by the end of another login.
+    // The node has read the declarations by the end of another login on each of its two threads.
+    await Promise.all([control(), control()]);
     await new Api(cluster, follower).ok("node/health", {});
     assert.deepEqual(
       workers.flatMap((c) => c.frames),

@@ -83,7 +83,8 @@ test("the time during which the node is suspended does not count as a consumer's
   process.kill(pid, "SIGSTOP");
   await sleep(1000 * TIMEOUT_SECS + 200);
   process.kill(pid, "SIGCONT");
-  await (await cluster.publisher({ node: follower.id - 1 })).drop(); // The node has run its overdue timers by now.
+  // After a login on each of its two threads, the node has run its overdue timers.
+  for (let i = 0; i < 2; i++) await (await cluster.publisher({ node: follower.id - 1 })).drop();
   assert.equal((await consumer.ask({ logout: true })).status, "Logout Success.");
   assert.deepEqual(timeoutEvents(), []);
 });
