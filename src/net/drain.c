@@ -2,7 +2,7 @@
  * closes enough of them to keep the remaining number proportional to the remaining
  * time.
  *
- * A connection with stream.ends_with_reset first finishes the requests that it has sent:
+ * A connection whose protocol has announce_stop() first finishes the requests that it has sent:
  *
  * 1. The drain waits for a moment at which the node has read all of the connection's input.
  * 2. The connection stops reading (conn.is_stopping). If its client only publishes without confirms,
@@ -65,37 +65,48 @@ stop_reading(struct conn *c, bool may_wait)
     return true;
 }
 
-/* Starts to end up to `count` further connections, and continues with those that are stopping.
- * Returns true if any connection needs another call. */
+/* Takes the next step in ending an open connection. Returns false if it has not begun. */
 static bool
+finish(struct conn *c)
+{
+    struct worker *w = c->worker;
+    uint64_t now_ms = worker_now_ms(w);
+    if (!c->is_stopping && c->state == CONN_OPEN && c->stream.protocol->announce_stop != NULL &&
+        !stop_reading(c, now_ms < w->drain_end_ms + INPUT_MS))
+        return false;
+    if (c->state < CONN_PREAUTH || c->state == CONN_DEAD) {
+        conn_drop(c, "drain");
+    } else if (!c->is_stopping || !has_requests(c) || now_ms >= w->drain_end_ms + RESULTS_MS) {
+        conn_send_close(c, CLOSE_REASON_STOPPING);
+        conn_flush(c);
+    } else if (conn_may_write_unconfirmed(c) && socket_unread_bytes(c->fd) > 0) {
+        reset_socket(c);
+    }
+    return true;
+}
+
+/* Returns true if the node's exit could lose a publish of the connection, or a reply to one. */
+static bool
+is_finishing(const struct conn *c)
+{
+    if (c->state == CONN_LINGER)
+        return c->resets || (c->is_stopping && socket_unacked_bytes(c->fd) > 0);
+    return c->state != CONN_DEAD && (c->state != CONN_FLUSH || c->resets || c->is_stopping);
+}
+
+/* Begins to end up to `count` further connections, and continues with those that are stopping. */
+static void
 finish_conns(struct worker *w, size_t count)
 {
-    uint64_t now_ms = worker_now_ms(w);
-    bool has_more = false;
+    w->counts.finishing_clients = 0;
     LIST_FOREACH_SAFE (node, &w->conns) {
         struct conn *c = CONTAINER_OF(node, struct conn, in_conns);
-        if (c->state >= CONN_FLUSH)
-            continue; /* Already closing. */
-        if (!c->is_stopping) {
-            if (count == 0 ||
-                (c->resets && !stop_reading(c, now_ms < w->drain_end_ms + INPUT_MS))) {
-                has_more = true;
-                continue;
-            }
+        if (c->state < CONN_FLUSH && c->is_stopping)
+            (void)finish(c);
+        else if (c->state < CONN_FLUSH && count > 0 && finish(c))
             count--;
-        }
-        if (c->state < CONN_PREAUTH || c->state == CONN_DEAD) {
-            conn_drop(c, "drain");
-        } else if (c->is_stopping && has_requests(c) && now_ms < w->drain_end_ms + RESULTS_MS) {
-            if (c->stream.publishes_unconfirmed && socket_unread_bytes(c->fd) > 0)
-                reset_socket(c);
-            has_more = true;
-        } else {
-            conn_send_close(c, CLOSE_REASON_STOPPING);
-            conn_flush(c);
-        }
+        w->counts.finishing_clients += is_finishing(c);
     }
-    return has_more;
 }
 
 static size_t
@@ -116,7 +127,8 @@ on_tick(struct timer *timer)
     uint64_t now = worker_now_ms(w);
     uint64_t keep =
         now >= w->drain_end_ms ? 0 : w->drain_count * (w->drain_end_ms - now) / w->drain_ms;
-    if (finish_conns(w, (size_t)excess_u64(count_left(w), keep)))
+    finish_conns(w, (size_t)excess_u64(count_left(w), keep));
+    if (w->counts.finishing_clients > 0)
         timers_set(&w->timers, timer, now + TICK_MS);
 }
 

@@ -140,7 +140,7 @@ uint64_t net_certificate_expires_secs(const struct net *n);
 /* Returns the fingerprint of the current certificate. Core thread only. */
 struct fingerprint net_certificate_fingerprint(const struct net *n);
 
-/* The time after drain_ms that the connections in net_counts.resetting_clients may need to end. */
+/* The time after drain_ms that the connections in net_counts.finishing_clients may need to end. */
 #define NET_DRAIN_EXTRA_MS 4000
 
 /* Stops accepting, and closes the existing connections gradually over drain_ms. */
@@ -183,7 +183,7 @@ struct net_connection_counts net_count_connections(struct net *n);
 struct net_counts {
     /* The connections in any state, except those that still wait for a leader. */
     uint64_t open_clients;
-    uint64_t resetting_clients; /* Those of them that will end with a reset. */
+    uint64_t finishing_clients; /* In a drain, those whose publishes or output are at stake. */
     uint64_t pending_logins;    /* Unauthenticated connections. */
     uint64_t accepted_total;
     uint64_t received_bytes_total; /* Socket bytes, including TLS overhead. */

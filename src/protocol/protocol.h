@@ -89,7 +89,7 @@ struct protocol {
     void (*check_access)(struct stream *s);
     /* If the client only publishes and waits for no reply, writes the final output for a node that
      * stops and returns true. src/net then resets the socket, but calls end() only when the pending
-     * requests have finished. May be NULL if the protocol never sets publishes_unconfirmed. */
+     * requests have finished. If it is NULL, a stopping node does not wait for any request. */
     bool (*announce_stop)(struct stream *s);
     /* Writes the protocol's final output, if any, when the node closes the
      * connection. */

@@ -122,6 +122,7 @@ struct stream {
     bool ends_with_reset;
     /* True once the client has published without asking for a reply. Requires ends_with_reset. */
     bool publishes_unconfirmed;
+    bool reads_output; /* True once the client has asked for confirms or for deliveries. */
     /* True once a login has succeeded. The limits for unauthenticated connections then
      * no longer apply. */
     bool is_authenticated;

@@ -46,7 +46,7 @@ is_drained(const struct node *n, uint64_t now_ms)
 {
     struct net_counts counts;
     net_get_counts(n->net, &counts);
-    uint64_t extra_ms = counts.resetting_clients > 0 ? NET_DRAIN_EXTRA_MS : DRAIN_EXTRA_MS;
+    uint64_t extra_ms = counts.finishing_clients > 0 ? NET_DRAIN_EXTRA_MS : DRAIN_EXTRA_MS;
     return counts.open_clients == 0 || now_ms >= n->drain_until_ms + extra_ms;
 }
 

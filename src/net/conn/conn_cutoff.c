@@ -76,7 +76,7 @@ conn_report_discarded(struct conn *c)
     if (bytes <= (s->is_plaintext ? CLOSE_REPLY_BYTES : TLS_CLOSE_REPLY_BYTES))
         return;
     c->worker->counts.discarded_bytes_total += bytes;
-    log_limited(s->publishes_unconfirmed ? LOG_WARN : LOG_INFO, "client.discarded",
-                "protocol=%s address=%s bytes=%llu", s->protocol->name, log_quote(s->peer_address),
-                (unsigned long long)bytes);
+    log_limited(s->publishes_unconfirmed || conn_may_write_unconfirmed(c) ? LOG_WARN : LOG_INFO,
+                "client.discarded", "protocol=%s address=%s bytes=%llu", s->protocol->name,
+                log_quote(s->peer_address), (unsigned long long)bytes);
 }

@@ -369,7 +369,7 @@ conn_discard(struct conn *c)
         if (got > 0) {
             c->worker->counts.received_bytes_total += (uint64_t)got;
             c->stream.discarded_bytes += c->is_cut_off ? (uint64_t)got : 0;
-            if (!c->resets || !c->stream.publishes_unconfirmed)
+            if (!conn_may_write_unconfirmed(c))
                 continue;
             conn_drop(c, "the input may be an unconfirmed publish");
             return;

@@ -90,7 +90,6 @@ conn_set_reset(struct conn *c, bool resets)
     if (c->resets == resets)
         return;
     c->resets = resets;
-    c->worker->counts.resetting_clients += resets ? 1 : UINT64_MAX;
     socket_set_reset(c->fd, resets);
 }
 
@@ -578,7 +577,6 @@ conn_drop(struct conn *c, const char *cause)
     admission_close(c->pool, c->fd);
     c->fd = -1;
     w->counts.open_clients--;
-    w->counts.resetting_clients -= c->resets;
     forget_backlog(c);
     w->budget.pending_output_bytes -= c->output_bytes;
     c->tenant->output_bytes -= c->output_bytes;

@@ -302,6 +302,13 @@ conn_is_reading(const struct conn *c)
     return (c->state == CONN_PREAUTH || c->state == CONN_OPEN) && !c->stream.is_input_closed;
 }
 
+/* Returns true if the client's next write may be a publish whose loss it would never notice. */
+static inline bool
+conn_may_write_unconfirmed(const struct conn *c)
+{
+    return c->resets && (c->stream.publishes_unconfirmed || !c->stream.reads_output);
+}
+
 /* Returns the size of the encoded output that has not been sent. */
 static inline size_t
 conn_unsent_bytes(const struct conn *c)

@@ -29,6 +29,9 @@
 #define REPORT_FRACTION 8
 /* The shortest pause between two calls of conn_try_reset(). */
 #define RESET_CHECK_MS  5
+/* The time in which a client can read the last output before its writes fail. Many libraries stop
+ * reading after a failed write. */
+#define RESET_GRACE_MS  100
 
 void
 conn_report_progress(struct conn *c, struct login *login)
@@ -162,15 +165,15 @@ write_out(struct conn *c)
     output_compact(&c->stream.out);
 }
 
-/* A reset ends the retransmissions, so it normally waits for the client's acknowledgement. The
- * client's kernel may delay that until its next write, which must not be an unconfirmed publish. */
+/* A reset ends the retransmissions, so it normally waits for the client's acknowledgement. A client
+ * that publishes without confirms would lose what it writes meanwhile. */
 void
 conn_try_reset(struct conn *c)
 {
     uint64_t now_ms = worker_now_ms(c->worker);
-    size_t left_bytes =
-        c->stream.publishes_unconfirmed ? socket_unsent_bytes(c->fd) : socket_unacked_bytes(c->fd);
-    if (left_bytes == 0) {
+    if (conn_may_write_unconfirmed(c)
+            ? socket_unsent_bytes(c->fd) == 0
+            : now_ms >= c->last_write_ms + RESET_GRACE_MS && socket_unacked_bytes(c->fd) == 0) {
         conn_drop(c, "reset");
         return;
     }

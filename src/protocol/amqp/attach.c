@@ -344,8 +344,9 @@ amqp_on_attach(struct amqp *a, struct amqp_session *session, const struct amqp_v
     if (link == NULL)
         return;
     link->is_producer = attach.is_producer;
-    a->stream->ends_with_reset |= link->is_producer;
     link->is_presettled = attach.send_mode == SEND_SETTLED;
+    a->stream->reads_output |= !link->is_producer;
+    a->stream->ends_with_reset |= link->is_producer && link->is_presettled;
     if (link->is_producer)
         link->delivery_count = attach.delivery_count;
     else

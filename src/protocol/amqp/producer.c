@@ -392,7 +392,8 @@ amqp_on_transfer(struct amqp *a,
         return;
     }
     transfer->is_settled = transfer->is_settled || is_settled;
-    a->stream->publishes_unconfirmed |= is_settled && transaction == AMQP_NO_TRANSACTION;
+    if (is_settled && transaction == AMQP_NO_TRANSACTION)
+        a->stream->publishes_unconfirmed = a->stream->ends_with_reset = true;
     if (transaction != AMQP_NO_TRANSACTION && transfer->transaction == AMQP_NO_TRANSACTION) {
         transfer->transaction = transaction;
         count_send(a, transaction, false);

@@ -301,6 +301,7 @@ amqp091_on_select(struct amqp091_channel *ch, const struct amqp091_method *m)
     }
     ch->is_transacted = is_tx;
     ch->is_confirming = !is_tx;
+    ch->connection->stream->reads_output = true;
     amqp091_send_ok(ch, m, is_tx ? AMQP091_TX_SELECT_OK : AMQP091_CONFIRM_SELECT_OK);
 }
 

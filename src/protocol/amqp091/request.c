@@ -411,6 +411,7 @@ amqp091_client_init(struct amqp091_client *c, struct amqp091_channel *ch)
                      LIMIT_AMQP_LINKS);
         return NULL;
     }
+    a->stream->reads_output = true;
     c->channel = ch;
     c->in_connection.number = next_client(a);
     struct request *r = request_new(RPC_LOGIN, amqp091_client_id(c), slice_of(NULL, 0));

@@ -78,6 +78,16 @@ for (const listener of ["amqp_login", "amqps"]) {
   });
 }
 
+test("a client that has yet to publish is reset without a delay", async () => {
+  const [node] = followers;
+  const rejections = async () => value(await scrape(node), "holdfast_clients_cut_off_total", { reason: "refused" });
+  const earlier = await rejections();
+  const writer = await openWriter(node.amqp_login, "new");
+  await writer.write(frame(9, Buffer.of()));
+  await until(async () => (await rejections()) > earlier, undefined, 1);
+  assert.equal(await writer.publish(), false);
+});
+
 test("the first publish after SIGKILL fails", async () => {
   const [, node] = followers;
   const writer = await openWriter(node.amqp_login, "killed");

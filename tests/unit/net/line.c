@@ -57,7 +57,6 @@ on_line(struct stream *s, struct slice line)
         s->is_busy = true;
         s->is_retrying = line.data[0] == 'T';
         s->unconfirmed = s->is_retrying;
-        s->ends_with_reset |= s->is_retrying;
         size_t size = s->is_retrying ? strtoul((const char *)rest.data, NULL, 10) : line.size;
         stream_send_request(s, r, size, 3);
     } else if (memcmp(line.data, "GET ", 4) == 0) {
@@ -152,6 +151,13 @@ close_state(struct stream *s)
     mem_free(s->state);
 }
 
+static bool
+announce_stop(struct stream *s)
+{
+    (void)s;
+    return false;
+}
+
 /* Writes a last line if the connection is closed because the server is stopping. */
 static void
 end(struct stream *s, enum close_reason reason)
@@ -172,6 +178,7 @@ line_protocol(void)
         .deliver = deliver,
         .tick = tick,
         .heartbeat = heartbeat,
+        .announce_stop = announce_stop,
         .end = end,
     };
     return &protocol;
