@@ -345,6 +345,14 @@ groups:
           description: A client has outdated credentials, or somebody is guessing them. The log event auth.failed has the address, and the key id if that key exists.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#clients-fail-to-authenticate
 
+      - alert: HoldfastMessagesDropped
+        expr: sum(holdfast_problems{kind="messages-dropped"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A queue has deleted messages that nobody had finished
+          description: holdfastctl problems names the queue, the count, and the setting or policy.
+          runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#messages-are-missing
+
       - alert: HoldfastConsumersCutOff
         expr: sum(holdfast_problems{kind="consumers-cut-off"}) > 0
         labels: {severity: warning}

@@ -61,6 +61,7 @@ static const char *const ACTIVE_ATTRIBUTES[] = {
     METADATA_OPERATOR_POLICY_NAME,
     METADATA_SKIPPED_POLICY,
     METADATA_KEEPS_POLICY,
+    METADATA_EARLIER_TTL,
 };
 
 struct exporter {

@@ -34,7 +34,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/container/mailbox.c src/base/container/mailbox.h \
 	src/base/container/map.c src/base/container/map.h \
 	src/base/container/tree.c src/base/container/tree.h \
-	src/base/json/json.c src/base/json/json_lexer.h src/base/json/json_number.c src/base/json/json_write.c \
+	src/base/json/json.c src/base/json/json_depth.h src/base/json/json_lexer.h src/base/json/json_number.c src/base/json/json_write.c \
 	src/base/json/json.h \
 	src/base/json/json_tree.c src/base/json/json_tree.h src/base/json/json_yajl.h \
 	src/base/json/json_walk.c src/base/json/json_walk.h \

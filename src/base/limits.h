@@ -58,22 +58,24 @@
 
 /* Limits of AMQP links in the broker. */
 /* The longest delivery delay of a message, 100 years. */
-#define LIMIT_SCHEDULE_SECS      3155760000u
+#define LIMIT_SCHEDULE_SECS        3155760000u
 /* The maximum size of the text with which a consumer explains why it failed to process
  * a message. */
-#define LIMIT_REASON_BYTES       256
+#define LIMIT_REASON_BYTES         256
 /* The maximum size of each condition on a message's contents (struct message_match). */
-#define LIMIT_MATCH_BYTES        256
+#define LIMIT_MATCH_BYTES          256
+/* The number of messages that "msg search" lists without --count. */
+#define LIMIT_SEARCH_DEFAULT_COUNT 20
 /* The size to which lists shorten the name of a message's task or type. */
-#define LIMIT_MESSAGE_NAME_BYTES 128
+#define LIMIT_MESSAGE_NAME_BYTES   128
 /* Deliveries to an AMQP link pause while this many bytes of them are unsent. A link that reads and
  * acknowledges gets LIMIT_PENDING_BYTES instead, unless the cluster is contended. */
-#define LIMIT_LINK_UNSENT_BYTES  (1u << 20)
+#define LIMIT_LINK_UNSENT_BYTES    (1u << 20)
 /* Limits the number of AMQP links to one per this many bytes of the node's memory limit
  * for messages. */
-#define LIMIT_LINK_SHARE_BYTES   8192
+#define LIMIT_LINK_SHARE_BYTES     8192
 /* The maximum number of links of all connections together. */
-#define LIMIT_LINKS              250000
+#define LIMIT_LINKS                250000
 
 /* Limits of one transaction (rpc/transaction.h). */
 #define LIMIT_TRANSACTION_SENDS       10000

@@ -262,9 +262,10 @@ customElements.define("time-chart", TimeChart);
  * Returns a time chart. Each series is { label, color, values, isFilled, isHidden }, where color names a CSS variable. The values
  * start at the time `from` and are `step` apart, and null marks a step that was not measured. range is the visible time
  * range. format() and tick() format a value for the caption and for the axis, whose ticks are one of `increments` apart.
- * The axis reaches at least minScale.
+ * The axis reaches at least minScale. Returns false if the chart would show no value above zero.
  */
 const timeChart = (chart) =>
+  chart.series.some(({ values, isHidden }) => !isHidden && values.some(Boolean)) &&
   h("time-chart", { source: () => chart, tabindex: 0, role: "group", "aria-label": `Chart: ${chart.title}` });
 
 const DECIMAL_INCREMENTS = Array.from({ length: 11 }, (_, power) => [1, 2, 5].map((n) => n * 10 ** power)).flat();
@@ -351,21 +352,22 @@ export function queueCharts(queue, keepsDead) {
         { label: "Pending for", color: "--ink", values: depths.pending_age_secs, isHidden: delayed > 0 },
       ],
     }),
-    h(
-      "div",
-      timeChart({
-        ...minutes,
-        title: "Messages per second",
-        minScale: 2,
-        format: rate,
-        series: [
-          { label: "In", color: "--ink", values: rates.in },
-          { label: "Acknowledged", color: "--accent", values: rates.out, isFilled: true },
-        ],
-      }),
-      measured_since_ms > measuredFrom + MINUTE &&
-        h("small", `The current leader has measured the rates since ${clock(measured_since_ms)}.`),
-    ),
+    [...rates.in, ...rates.out].some(Boolean) &&
+      h(
+        "div",
+        timeChart({
+          ...minutes,
+          title: "Messages per second",
+          minScale: 2,
+          format: rate,
+          series: [
+            { label: "In", color: "--ink", values: rates.in },
+            { label: "Acknowledged", color: "--accent", values: rates.out, isFilled: true },
+          ],
+        }),
+        measured_since_ms > measuredFrom + MINUTE &&
+          h("small", `The current leader has measured the rates since ${clock(measured_since_ms)}.`),
+      ),
     handlerCharts(rates, minutes),
   );
 }

@@ -8,7 +8,7 @@ import { action } from "./screen.js";
 const ROWS = 10;
 const MORE_ROWS = 100;
 const LABELS = { acked: "Acknowledged", dead: "Dead-lettered" };
-const TABS = [undefined, "acked", "dead", "discarded"];
+const TABS = [undefined, "acked", "dead", "discarded", "exhausted"];
 
 export const outcomeLabel = (outcome) => LABELS[outcome] ?? capitalize(outcome.replace("_", " "));
 const handlerTime = ({ duration_ms: time }) => (time == null ? null : fineDuration(time));

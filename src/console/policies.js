@@ -4,6 +4,12 @@ import { route } from "./format.js";
 import { pager } from "./pager.js";
 import { head, section, table } from "./parts.js";
 
+/** Returns a label for each policy of a queue or exchange in a list. */
+export const policyBadges = ({ user_policy, operator_policy }) => [
+  user_policy && h("span.badge", `Policy ${user_policy}`),
+  operator_policy && h("span.badge", `Operator policy ${operator_policy}`),
+];
+
 /** Returns the section of a queue or exchange that says which values come from which policy. */
 export function policySection(shown) {
   const { user_policy: policy, operator_policy, policy_values: values = [], policy_note: note } = shown;

@@ -20,6 +20,7 @@ const TITLES = {
   growing: "Backlog growing",
   "look-ahead": "Search on disk stopped",
   memory: "Memory low",
+  "messages-dropped": "Messages deleted",
   missed: "Messages missed",
 };
 

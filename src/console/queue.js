@@ -12,6 +12,7 @@ import { count, number, topicName } from "./format.js";
 import { messageList } from "./messages.js";
 import { outcomeList } from "./outcomes.js";
 import { amount, confirmAction, button, head, localButton, mainButton, section, shownName } from "./parts.js";
+import { policySection } from "./policies.js";
 import { queueProblemList } from "./problems.js";
 import { badges, bytes, oldest } from "./queues.js";
 import { newScheduleButton, scheduleSection } from "./schedules.js";
@@ -87,6 +88,9 @@ const REMOVALS = {
   expired: "Expired",
   expired_undelivered: "Expired undelivered",
   discarded: "Discarded",
+  exhausted: "Exhausted",
+  overflowed: "Overflowed",
+  unroutable: "Unroutable",
   merged: "Merged",
   lost: "Lost",
 };
@@ -230,6 +234,7 @@ export function queueScreen(name) {
       ),
       h(
         "div.side",
+        policySection(queue),
         section("When a message fails", null, h("p.soft", queue.on_failure)),
         section("Set up", null, setupButtons(queue)),
         busiestKeys(queue.keys),

@@ -22,7 +22,7 @@ import {
   shownName,
   table,
 } from "./parts.js";
-import { policiesScreen } from "./policies.js";
+import { policiesScreen, policyBadges } from "./policies.js";
 import { draw, refresh } from "./screen.js";
 
 export const oldest = (queue) => (queue.waiting > 0 ? duration(queue.oldest_age_ms) : amount(null));
@@ -47,6 +47,7 @@ export const badges = (queue) => [
   queue.exchange_type && h("span.badge", "Exchange"),
   queue.temporary && h("span.badge", "Temporary"),
   isPaused(queue) && h("span.badge.paused", "Paused"),
+  policyBadges(queue),
   hostNote(queue.queue),
 ];
 

@@ -1,19 +1,9 @@
-// The settings of a queue. The most important settings are always shown, and the others on request. Settings and
-// explanations for protocols that the queue does not use are omitted, unless the user asks for them too.
+// The settings of a queue. Those that differ from their defaults are always shown, and the others on request. Of the
+// others, those for protocols that the queue does not use are omitted, unless the user asks for them too.
 import { runCommand } from "./api.js";
 import { h } from "./dom.js";
 import { button, confirmAction, field, form, localButton, section, selectField } from "./parts.js";
 import { closeDialog, draw, openDialog, showToast } from "./screen.js";
-
-/** The settings that are always shown. The server supplies the explanation of every setting. */
-const MAIN_SETTINGS = [
-  "max-deliveries",
-  "retry-delay-secs",
-  "ack-timeout-secs",
-  "delivery-rate",
-  "max-messages",
-  "key-mode",
-];
 
 /** Recognises the sentences of an explanation that concern a protocol. "AMQP" alone stands for both versions. */
 const PROTOCOL_TERMS = {
@@ -111,18 +101,20 @@ export function settingsList(queue) {
   }
 
   return (inspected) => {
-    const settings = showsUnused ? inspected.settings : usedSettings(inspected);
+    const isChanged = ({ name }) => inspected.changed_settings.includes(name);
+    const used = usedSettings(inspected);
+    const all = inspected.settings.map((setting) => used.find(({ name }) => name === setting.name) ?? setting);
+    const settings = showsUnused ? inspected.settings : all.filter((one) => isChanged(one) || used.includes(one));
     const unused = inspected.settings.length - settings.length;
-    const first = MAIN_SETTINGS.flatMap((main) => settings.filter(({ name }) => name === main));
-    const others = settings
-      .filter(({ name }) => !MAIN_SETTINGS.includes(name))
-      .sort((a, b) => a.name.localeCompare(b.name));
+    const first = settings.filter(isChanged);
+    const others = settings.filter((setting) => !isChanged(setting)).sort((a, b) => a.name.localeCompare(b.name));
     return section(
       "Settings",
       localButton(showsAll ? "Show fewer" : `Show all ${settings.length}`, toggle, {
         class: "link accent",
         "aria-expanded": String(showsAll),
       }),
+      first.length === 0 && !showsAll && h("p.soft", "All settings have their defaults."),
       h("ul", first.map(item), showsAll && others.map(item)),
       showsAll &&
         unused > 0 &&

@@ -20,6 +20,7 @@ import {
   shownName,
   table,
 } from "./parts.js";
+import { policyBadges, policySection } from "./policies.js";
 import { archiveChart, openReplayDialog } from "./replay.js";
 import { newScheduleButton, scheduleSection } from "./schedules.js";
 import { openBindDialog, ownsTopic, subscriptionButtons, subscriptionNotes } from "./subscriptions.js";
@@ -31,7 +32,7 @@ const exchangeBadge = ({ exchange_type: type }) => type && h("span.badge", `Exch
 
 const topicCell = (row) => [
   h("a.row", { href: route("topic", row.topic) }, shownName(row.topic, row.original_name)),
-  row.exchange_type && [" ", exchangeBadge(row)],
+  row.exchange_type && [" ", exchangeBadge(row), policyBadges(row)],
   hostNote(row.topic),
 ];
 
@@ -184,6 +185,7 @@ export function topicScreen(name) {
       subscriptions(topic),
       schedules.view(),
       tasks.length > 0 && section("Tasks", null, taskList(tasks)),
+      policySection(topic),
       tagList(topic),
       may(topicName(name), "admin") &&
         (isExchange ? deleteButton("exchange", name, "its bindings") : deleteButton("topic", name, contents)),

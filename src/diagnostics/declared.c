@@ -1,6 +1,7 @@
 /* Reads declarations back from the metadata. */
 #include "diagnostics/declared.h"
 
+#include "base/json/json_depth.h"
 #include "base/text/printable.h"
 #include "base/text/split.h"
 #include "base/text/text.h"
@@ -62,9 +63,8 @@ put_attribute(struct json_writer *w, struct slice map, const char *name)
 
 /* Unless `type` is NULL, it replaces the queue type of the map. */
 static void
-put_arguments(struct json_writer *w, const char *key, struct slice map, const char *type)
+put_arguments(struct json_writer *w, struct slice map, const char *type)
 {
-    json_object_begin(w, key);
     put_attribute(w, map, METADATA_ALTERNATE);
     put_attribute(w, map, METADATA_DELAYED_TYPE);
     for (unsigned i = 0; i < QUEUE_ARGUMENTS; i++) {
@@ -79,12 +79,27 @@ put_arguments(struct json_writer *w, const char *key, struct slice map, const ch
         else if (a.type == ARGUMENT_TEXT)
             declared_put_text(w, name, a.text);
     }
-    json_object_end(w);
 }
 
-/* Writes the arguments that clients declare. */
+/* Writes the unknown arguments as members. They are parsed, because a backup can be forged. */
 static void
-put_declared_arguments(struct json_writer *w, const char *key, struct slice map, const char *type)
+put_ignored_values(struct json_writer *w, struct slice map)
+{
+    const struct slice text = metadata_attribute(map, IGNORED_VALUES_ATTRIBUTE);
+    struct json_tree_error error;
+    struct json_node all;
+    if (text.size == 0)
+        return;
+    if (json_tree_parse(text, IGNORED_VALUES_MAX, &all, &error) == ST_OK &&
+        json_is_embeddable(&all))
+        for (uint32_t i = 0; i < all.count; i++)
+            json_put_tree(w, all.children[i].key, &all.children[i]);
+    json_tree_fini(&all);
+}
+
+/* Writes the known arguments that clients declare, as members. */
+static void
+put_declared_arguments(struct json_writer *w, struct slice map, const char *type)
 {
     struct reader r = reader_of(map);
     struct metadata_entry entry;
@@ -92,7 +107,7 @@ put_declared_arguments(struct json_writer *w, const char *key, struct slice map,
     while (metadata_next(&r, &entry) && entry.kind == METADATA_ATTRIBUTE)
         if (declaration_find(map, entry.kind, entry.name, &entry.value))
             metadata_put(&declared, &entry);
-    put_arguments(w, key, slice_of(declared.data, declared.size), type);
+    put_arguments(w, slice_of(declared.data, declared.size), type);
     bytes_fini(&declared);
 }
 
@@ -128,7 +143,14 @@ declared_put(struct json_writer *w, const struct queue *q)
             ? matches_any_type(map)
             : q->topic == NULL && policy_defaults_to_quorum(q->state, virtual_host_of(q->name)))
         json_put_string(w, "type", is_quorum(map) ? "quorum" : "classic");
-    put_declared_arguments(w, "arguments", map, NULL);
+    json_object_begin(w, "arguments");
+    put_declared_arguments(w, map, NULL);
+    json_object_end(w);
+    if (metadata_has(map, IGNORED_VALUES_ATTRIBUTE)) {
+        json_object_begin(w, "ignored_arguments");
+        put_ignored_values(w, map);
+        json_object_end(w);
+    }
     json_object_end(w);
 }
 
@@ -139,7 +161,10 @@ declared_put_arguments(struct json_writer *w, const struct queue *q)
 {
     struct slice map = metadata_slice(q != NULL ? q->metadata : NULL);
     const char *type = is_quorum(map) ? "quorum" : "classic";
-    put_declared_arguments(w, "arguments", map, q != NULL && q->topic == NULL ? type : NULL);
+    json_object_begin(w, "arguments");
+    put_declared_arguments(w, map, q != NULL && q->topic == NULL ? type : NULL);
+    put_ignored_values(w, map);
+    json_object_end(w);
 }
 
 void
@@ -195,7 +220,9 @@ describe_arguments(struct bytes *out, struct slice map)
     struct bytes arguments = {0};
     struct json_writer w;
     json_write_begin(&w, &arguments);
-    put_declared_arguments(&w, NULL, map, NULL);
+    json_object_begin(&w, NULL);
+    put_declared_arguments(&w, map, NULL);
+    json_object_end(&w);
     if (arguments.size > strlen("{}")) {
         bytes_put_text(out, "\narguments ");
         printable_put_inline(out, slice_of(arguments.data, arguments.size));

@@ -1,15 +1,15 @@
 /* Reads the results of policies back from the metadata. */
 #include "diagnostics/policies.h"
 
+#include "base/json/json_depth.h"
 #include "base/text/printable.h"
 #include "base/text/virtual_host.h"
-#include "broker/manage/declare.h"
+#include "broker/manage/policies.h"
 #include "rpc/declaration.h"
 #include "rpc/policy_keys.h"
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 static const struct {
     const char *attribute, *api_member, *noun;
@@ -40,12 +40,25 @@ policy_scope_name(enum policy_scope scope)
 }
 
 void
+policy_parse_details(const struct record_policy *f, struct json_node *ret_details)
+{
+    struct json_tree_error error;
+    if (json_tree_parse(f->details, HOST_DETAILS_BYTES, ret_details, &error) != ST_OK ||
+        !json_is_embeddable(ret_details))
+        json_tree_fini(ret_details);
+}
+
+void
 policy_put_definition(struct json_writer *w, const struct record_policy *f)
 {
     struct json_tree_error error;
     struct json_node definition;
     if (f->kind == POLICY_OF_HOST) {
         json_put_text(w, "default_queue_type", f->definition);
+        policy_parse_details(f, &definition);
+        if (definition.count > 0)
+            json_put_tree(w, "details", &definition);
+        json_tree_fini(&definition);
         return;
     }
     json_put_text(w, "pattern", f->pattern);
@@ -120,20 +133,6 @@ put_quoted(struct bytes *out, struct slice text)
     bytes_put_u8(out, '\'');
 }
 
-/* Returns the setting with which an operator has replaced the attribute's value, or NULL. */
-static const char *
-replacing_setting(const struct queue *q, struct slice attribute)
-{
-    uint64_t values[SETTING_COUNT];
-    enum setting_id id;
-    if (!declaration_affects_messages(attribute, &id) || id == SETTING_COUNT ||
-        id == SETTING_DELETE_UNUSED_SECS)
-        return NULL;
-    memcpy(values, q->settings, sizeof values);
-    declare_apply_defaults(metadata_slice(q->metadata), false, values);
-    return values[id] != q->settings[id] ? setting_info(id)->name : NULL;
-}
-
 static void
 report_value(struct json_writer *w,
              struct bytes *out,
@@ -153,7 +152,7 @@ report_value(struct json_writer *w,
                 (limit->type != JSON_NULL && slice_equal_text(value, limit->text))
             ? POLICY_OF_OPERATOR
             : POLICY_OF_USER;
-    const char *setting = replacing_setting(q, attribute);
+    const char *setting = policies_replacing_setting(q, attribute);
     json_object_begin(w, NULL);
     json_put_string(w, "argument", key->argument);
     json_put_text(w, "value", value);
@@ -183,17 +182,32 @@ note_of(struct slice map)
 }
 
 void
+policy_put_names(struct json_writer *w, const struct queue *q)
+{
+    for (enum policy_kind kind = POLICY_OF_USER; kind < POLICY_KINDS; kind++)
+        if (applied_name(q, kind).size > 0)
+            json_put_text(w, KINDS[kind].member, applied_name(q, kind));
+}
+
+void
+policy_describe_names(struct bytes *out, const char *before, const struct queue *q)
+{
+    for (enum policy_kind kind = POLICY_OF_USER; kind < POLICY_KINDS; kind++) {
+        if (applied_name(q, kind).size == 0)
+            continue;
+        bytes_printf(out, "%s%s ", before, KINDS[kind].noun);
+        put_quoted(out, applied_name(q, kind));
+        before = ", ";
+    }
+}
+
+void
 policy_report(struct json_writer *w, struct bytes *out, const struct queue *q)
 {
     const struct slice note = note_of(metadata_slice(q->metadata));
     const size_t size = out->size;
-    for (enum policy_kind kind = POLICY_OF_USER; kind < POLICY_KINDS; kind++) {
-        if (applied_name(q, kind).size == 0)
-            continue;
-        json_put_text(w, KINDS[kind].member, applied_name(q, kind));
-        bytes_printf(out, "%s%s ", out->size > size ? ", " : "\n", KINDS[kind].noun);
-        put_quoted(out, applied_name(q, kind));
-    }
+    policy_put_names(w, q);
+    policy_describe_names(out, "\n", q);
     if (out->size > size) {
         json_array_begin(w, "policy_values");
         for (const struct policy_key *key = POLICY_KEYS; key->argument != NULL; key++)

@@ -15,6 +15,9 @@ struct host_spelling policy_spell_host(const struct state *s, struct slice host,
 /* Returns the static name of a value of apply-to. */
 const char *policy_scope_name(enum policy_scope scope);
 
+/* Parses the details of a host. The tree has no members if there are none, or if they are malformed.
+ * The caller must call json_tree_fini(). */
+void policy_parse_details(const struct record_policy *f, struct json_node *ret_details);
 /* Writes the members that RabbitMQ has for a policy or a host, without those that identify it. */
 void policy_put_definition(struct json_writer *w, const struct record_policy *f);
 /* Works like policy_put_definition(), and also writes the name and the host. */
@@ -25,6 +28,10 @@ policy_put_members(struct json_writer *w, const struct record_policy *f, struct 
 void policy_put_applied(struct json_writer *w, const struct queue *q);
 /* Writes "effective_policy_definition", which has the combined keys of those policies. */
 void policy_put_effective(struct json_writer *w, const struct queue *q);
+/* Writes "user_policy" and "operator_policy" if q has such policies. */
+void policy_put_names(struct json_writer *w, const struct queue *q);
+/* Appends `before` and the names of q's policies, unless it has none. */
+void policy_describe_names(struct bytes *out, const char *before, const struct queue *q);
 /* Reports the policies of q and the source of each value, as members and as lines of text. */
 void policy_report(struct json_writer *w, struct bytes *out, const struct queue *q);
 

@@ -4,18 +4,21 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "base/text/plural.h"
+#include "base/text/printable.h"
 #include "base/topic_name.h"
 #include "broker/core/memory.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/session.h"
 #include "broker/delivery/trim.h"
 #include "broker/jobs/schedules.h"
+#include "broker/manage/policies.h"
 #include "broker/publish/rejections.h"
 #include "diagnostics/consumers.h"
 #include "diagnostics/groups.h"
 #include "diagnostics/phrase.h"
 #include "diagnostics/reasons.h"
 #include "queue/fence.h"
+#include "queue/message/drops.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 
@@ -788,6 +791,57 @@ schedule_failing(struct problem_text *s, const struct problem_subject *of)
 }
 
 static void
+put_drop_rules(struct bytes *out, const struct queue *q, unsigned rules)
+{
+    static const char *const texts[DROP_RULES] = {
+        [DROP_MESSAGE_TTL] = "waited for longer than message-ttl-ms",
+        [DROP_RETENTION] = "were older than retention-secs",
+        [DROP_DLQ_RETENTION] = "were dead letters for longer than dlq-retention-secs",
+        [DROP_MAX_LENGTH] = "exceeded max-length or max-length-bytes",
+        [DROP_MAX_DELIVERIES] = "reached max-deliveries",
+    };
+    const size_t size = out->size;
+    for (enum drop_rule rule = 0; rule < DROP_DEAD_ROUTE; rule++) {
+        /* The retention of NAME.dlq is a setting of its subscription. */
+        bool is_of_owner = rule == DROP_RETENTION && queue_of_dlq(q->state, q) != NULL;
+        if (rules >> rule & 1)
+            bytes_printf(out, "%s %s", out->size > size ? ", or" : "They",
+                         texts[is_of_owner ? DROP_DLQ_RETENTION : rule]);
+    }
+    if (out->size == size)
+        bytes_put_text(out, "They reached their own expiration");
+    bytes_put_text(out, rules >> DROP_DEAD_ROUTE & 1
+                            ? ", and the dead-letter route was a cycle or led to no queue."
+                            : ".");
+}
+
+static void
+dropped(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct queue *q = queue_of(of);
+    const struct drops drops = q != NULL ? drops_current(q, of->now_ms) : (struct drops){0};
+    if (drops.count == 0) { /* The series has ended since the last scan. */
+        bytes_put_text(&s->text, "The queue deleted unfinished messages until a day ago.");
+        return;
+    }
+    const struct slice policy = policies_name_dropping(q, drops);
+    bytes_printf(&s->text, "The queue deleted %s that nobody had finished, most recently %s ago.",
+                 phrase_counted(drops.count, "message").text,
+                 phrase_duration(sample_age_ms(drops.last_ms, of->now_ms)).text);
+    put_drop_rules(&s->cause, q, drops.rules);
+    if (policy.size > 0) {
+        bytes_put_text(&s->cause, " The rule came from the policy '");
+        printable_put_inline(&s->cause, policy);
+        bytes_put_text(&s->cause, "'.");
+    }
+    bytes_printf(&s->next, "Correct the %s, or let consumers keep up. ",
+                 policy.size > 0 ? "policy" : "setting");
+    advise(s, of,
+           "'holdfastctl msg outcomes NAME' lists recent deletions. If the queue drops messages by "
+           "design, run 'holdfastctl queue set NAME expect-drops=yes'.");
+}
+
+static void
 task_failed(struct problem_text *s, const struct problem_subject *of)
 {
     bytes_printf(&s->text, "The last task failed after moving %s.",
@@ -843,6 +897,7 @@ problem_text_queue(struct problem_text *s, enum problem_kind kind, const struct 
         [PROBLEM_CUT_OFF] = cut_off,
         [PROBLEM_NEARLY_FULL] = nearly_full,
         [PROBLEM_MISSED] = missed,
+        [PROBLEM_DROPPED] = dropped,
         [PROBLEM_QUEUE_MISSING] = queue_missing,
         [PROBLEM_DEAD_LETTERS] = dead_letters,
         [PROBLEM_REJECTED] = rejected,

@@ -5,6 +5,7 @@
 #include "broker/publish/rejections.h"
 #include "diagnostics/forecast.h"
 #include "diagnostics/rates.h"
+#include "queue/message/drops.h"
 #include "queue/tenant/access.h"
 
 #include <stdlib.h>
@@ -344,6 +345,7 @@ problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t 
     set(p, PROBLEM_LOOK_AHEAD, warn_if(f->is_look_ahead_full), now_ms);
     set(p, PROBLEM_MISSED, critical_if(is_recent(f->missed_ms, now_ms), SEVERITY_NONE),
         f->missed_ms);
+    set(p, PROBLEM_DROPPED, warn_if(f->last_drop_ms != 0), f->first_drop_ms);
     set(p, PROBLEM_QUEUE_MISSING, warn_if(f->missing_queues > 0), now_ms);
     set(p, PROBLEM_DEAD_LETTERS, dead_letter_severity(f, now_ms),
         max_u64(f->dead_lettered_ms, f->forwarded_ms));
@@ -375,6 +377,7 @@ problems_next_check_ms(const struct queue_sample *f, uint64_t now_ms)
         f->forwarded_ms + RECENT_MS,
         f->missed_ms + RECENT_MS,
         f->task_failed_ms + RECENT_MS,
+        f->last_drop_ms != 0 ? f->last_drop_ms + DROPS_SERIES_MS : 0,
     };
     uint64_t next_ms = UINT64_MAX;
     for (size_t i = 0; i < sizeof times_ms / sizeof times_ms[0]; i++)

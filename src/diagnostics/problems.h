@@ -47,6 +47,7 @@
     X(PROBLEM_CUT_OFF, "consumers-cut-off") \
     X(PROBLEM_NEARLY_FULL, "nearly-full") \
     X(PROBLEM_MISSED, "missed") \
+    X(PROBLEM_DROPPED, "messages-dropped") \
     X(PROBLEM_QUEUE_MISSING, "queue-missing") \
     X(PROBLEM_SCHEDULE, "schedule-failing") \
     X(PROBLEM_CONSUMER_LIMIT, "consumer-limit") \
@@ -95,7 +96,7 @@ struct problems {
     uint8_t severity[PROBLEM_KIND_COUNT];
     uint64_t since_ms[PROBLEM_SLOTS]; /* Indexed by the kind modulo PROBLEM_SLOTS. */
 };
-_Static_assert(sizeof(struct problems) <= 216, "every idle queue has this struct");
+_Static_assert(sizeof(struct problems) <= 224, "every idle queue has this struct");
 
 /* Updates the cluster's problems in p from a sample. A continuing problem retains its
  * since_ms. */

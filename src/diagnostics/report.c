@@ -11,6 +11,7 @@
 #include "diagnostics/declared.h"
 #include "diagnostics/forecast.h"
 #include "diagnostics/groups.h"
+#include "diagnostics/policies.h"
 #include "diagnostics/problem_text.h"
 #include "diagnostics/ranking.h"
 #include "diagnostics/reasons.h"
@@ -376,6 +377,7 @@ put_listed_row(struct report *r,
 {
     const struct forwarded_holder sum = forwarded_tally_count(tally, q);
     put_row(r, q, sq);
+    policy_put_names(&r->w, q);
     report_forwarded(&r->w, &sum);
 }
 

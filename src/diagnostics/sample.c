@@ -17,11 +17,14 @@
 #include "queue/backlog/backlog.h"
 #include "queue/jobs/schedule.h"
 #include "queue/message/dedup.h"
+#include "queue/message/drops.h"
 #include "queue/message/message_history.h"
 #include "queue/message/waiting.h"
+#include "queue/metadata.h"
 #include "queue/task.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
+#include "rpc/declaration.h"
 
 static void
 read_tasks(struct queue_sample *f, const struct queue *q, uint64_t now_ms)
@@ -115,6 +118,36 @@ read_foreign_dead_letters(struct queue_sample *f, const struct state *s, const s
                                        : f->waiting > 0 && queue_is_dead_target(s, q));
 }
 
+/* A queue that only a policy has made temporary does not count, because that may be the mistake. */
+static bool
+is_declared_temporary(const struct queue *q)
+{
+    struct bytes map = {0};
+    declaration_strip(metadata_slice(q->metadata), &map);
+    bool is_temporary =
+        metadata_is_transient(slice_of(map.data, map.size), slice_from_text(q->name));
+    bytes_fini(&map);
+    return is_temporary;
+}
+
+static bool
+expects_drops(const struct queue *q)
+{
+    const struct queue *owner = queue_of_dlq(q->state, q);
+    return (q->is_transient && is_declared_temporary(q)) ||
+           q->settings[SETTING_EXPECT_DROPS] != 0 ||
+           (owner != NULL && owner->settings[SETTING_EXPECT_DROPS] != 0);
+}
+
+static void
+read_drops(struct queue_sample *f, const struct queue *q, uint64_t now_ms)
+{
+    const struct drops drops = drops_current(q, now_ms);
+    bool is_problem = drops.count > 0 && !expects_drops(q);
+    f->first_drop_ms = is_problem ? drops.first_ms : 0;
+    f->last_drop_ms = is_problem ? drops.last_ms : 0;
+}
+
 /* A subscription's dead letters stay in its own queue once NAME.dlq is full. */
 static bool
 is_stopped_by_dead(const struct queue_sample *f, const struct broker *b, const struct queue *q)
@@ -176,6 +209,7 @@ sample_read_queue(struct queue_sample *f,
     f->dedup_ids = q->dedups.count;
     read_failures(f, q, now_ms);
     f->is_cut_off = cutoffs_current(q, now_ms).rounds >= CUTOFFS_MANY;
+    read_drops(f, q, now_ms);
     read_tasks(f, q, now_ms);
     read_move_and_import(f, q);
     read_backlog(f, b, q);

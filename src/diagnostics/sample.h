@@ -55,6 +55,10 @@ struct queue_sample {
     /* If a dead-letter exchange has forwarded the next waiting message, the arrival of the newest
      * message in memory. Otherwise 0. */
     uint64_t forwarded_ms;
+    /* The start of the current series of drops (queue/message/drops.h) and its last drop. Both are 0
+     * if there is none, or if the queue is temporary or expects drops. */
+    uint64_t first_drop_ms;
+    uint64_t last_drop_ms;
     /* The number of deduplication ids, which count towards max-messages-memory. */
     uint64_t dedup_ids;
     /* The error code of broker_rejection(). Without one, that of broker_oversized() if it is
@@ -170,6 +174,7 @@ enum health {
     HEALTH_MAX_FDS,
     HEALTH_CLIENTS, /* The part of HEALTH_CONNECTIONS that is not on the admin port. */
     HEALTH_CHANNELS,
+    HEALTH_PID,
     HEALTH_COUNT
 };
 

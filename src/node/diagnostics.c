@@ -17,6 +17,7 @@
 #include "replica/storage.h"
 
 #include <string.h>
+#include <unistd.h>
 
 #define HEALTH_POLL_SCANS 3     /* Peers are polled once per this many scans. */
 #define HEALTH_VALID_MS   15000 /* A peer's reply expires after this time. */
@@ -62,6 +63,7 @@ static const char *const HEALTH_NAMES[HEALTH_COUNT] = {
     [HEALTH_MAX_FDS] = "max_fds",
     [HEALTH_CLIENTS] = "clients",
     [HEALTH_CHANNELS] = "channels",
+    [HEALTH_PID] = "pid",
 };
 
 static uint64_t
@@ -86,6 +88,7 @@ collect_process(struct node *n, uint64_t health[HEALTH_COUNT])
     health[HEALTH_UPTIME_MS] = sample_age_ms(n->started_ms, node_wall_ms());
     health[HEALTH_OPEN_FDS] = process_reported_fds();
     health[HEALTH_MAX_FDS] = process_max_fds();
+    health[HEALTH_PID] = (uint64_t)getpid();
 }
 
 static void

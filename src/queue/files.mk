@@ -44,6 +44,8 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/message/handle_index.c src/queue/message/handle_index.h \
 	src/queue/message/keys.c src/queue/message/keys.h \
 	src/queue/message/leased.c src/queue/message/leased.h \
+	src/queue/message/drops.c src/queue/message/drops.h \
+	src/queue/message/earlier_ttl.c src/queue/message/earlier_ttl.h \
 	src/queue/message/ledger.c src/queue/message/ledger.h src/queue/message/ledger_fields.h \
 	src/queue/message/message.c \
 	src/queue/message/message_fields.c src/queue/message/message_fields.h src/queue/message/message_source.h \

@@ -11,6 +11,9 @@
 
 #define METADATA_FORWARD_EXCHANGE "deadLetterExchange"
 #define METADATA_FORWARD_KEY      "deadLetterRoutingKey"
+#define METADATA_FORWARD_STRATEGY "deadLetterStrategy"
+/* The strategy with which a queue deletes no dead letter for the lack of a destination. */
+#define FORWARD_AT_LEAST_ONCE     "at-least-once"
 /* Exists if the declaration has asked for a delivery limit. See queue_dead_route(). */
 #define METADATA_DELIVERY_LIMIT   "deliveryLimit"
 
@@ -36,6 +39,14 @@ forward_target_get(const char *queue, struct slice map, struct forward_target *r
         metadata_find(map, METADATA_ATTRIBUTE, slice_from_text(METADATA_FORWARD_KEY), &ret->key);
     return ret->host.size <= VIRTUAL_HOST_BYTES && ret->exchange.size <= UINT8_MAX &&
            ret->key.size <= UINT8_MAX;
+}
+
+/* Returns true if the queue with this metadata has the strategy FORWARD_AT_LEAST_ONCE. */
+static inline bool
+forward_is_at_least_once(struct slice map)
+{
+    return slice_equal_text(metadata_attribute(map, METADATA_FORWARD_STRATEGY),
+                            FORWARD_AT_LEAST_ONCE);
 }
 
 /* Returns true if each message goes to the queue that its own routing key names. */

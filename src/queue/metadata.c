@@ -3,6 +3,7 @@
 
 #include "base/minmax.h"
 #include "base/text/text.h"
+#include "queue/message/earlier_ttl.h"
 #include "queue/senders.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/bookmark.h"
@@ -100,6 +101,7 @@ metadata_swap(struct state *s, struct queue *q, struct blob *map)
         topic_load_routing(q);
     q->is_transient = metadata_is_transient(metadata_slice(map), slice_from_text(q->name));
     q->stops_ttl = metadata_has(metadata_slice(map), METADATA_STOPS_TTL);
+    q->earlier_ttl_until_ms = earlier_ttl_until_ms(metadata_slice(map));
     s->metadata_bytes += growth;
     if (growth != 0)
         account_add(&s->accounts, q->tenant->account, ACCOUNT_METADATA, growth);

@@ -56,7 +56,15 @@
 
 /* Exists if the queue has lost its dead-letter exchange together with an access key. The times to live
  * of its messages then do not run, because they were meant to forward the messages. */
-#define METADATA_STOPS_TTL "timeToLiveStopped"
+#define METADATA_STOPS_TTL         "timeToLiveStopped"
+/* The times to live of a queue's older messages (queue/message/earlier_ttl.h). */
+#define METADATA_EARLIER_TTL       "earlierTimesToLive"
+/* Marks a topic that has lost a subscription or its alternate together with an access key. No dead
+ * letter whose route passes it is deleted for the lack of a destination. */
+#define METADATA_HAS_REVOKED_ROUTE "hasRevokedRoute"
+/* The time of a queue's restore or move. The same applies to the messages that came with it, because
+ * their destination may arrive later. */
+#define METADATA_IMPORTED_MS       "importedMs"
 
 /* The attributes of a declaration (rpc/declaration.h). A flag is "true" or absent. */
 #define METADATA_IS_DECLARED   "isDeclared"
@@ -82,6 +90,10 @@
 #define METADATA_SKIPPED_POLICY       "skippedPolicy"
 /* Marks a restored or moved object whose policy has no counterpart in this cluster yet. */
 #define METADATA_KEEPS_POLICY         "keepsPolicy"
+/* Marks a declared queue to which an operator has given on-overflow=reject-publish. */
+#define METADATA_KEEPS_REJECTING      "keepsRejecting"
+/* The time of a queue's last drop, a space, and the policy that had caused it, if there was one. */
+#define METADATA_DROPPED_BY           "droppedBy"
 /* Marks a copy from a restore under another name, which no policy matches. */
 #define METADATA_IS_COPY              "isCopy"
 

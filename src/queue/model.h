@@ -300,6 +300,8 @@ struct queue {
     struct tenant *tenant;
     uint64_t created_ms;
     uint64_t changed_ms; /* The time of the last settings change. */
+    /* The result of earlier_ttl_until_ms() for the metadata (queue/message/earlier_ttl.h). */
+    uint64_t earlier_ttl_until_ms;
     /* SETTING_COUNT values (queue/shared_settings.h). A change replaces the pointer. */
     const uint64_t *settings;
     /* True while an operator has paused delivery. This is independent of a subscription's
@@ -377,6 +379,8 @@ struct queue {
     struct queue_counts counts;
     struct ledger ledger;          /* See queue/message/ledger.h. */
     struct ledger volatile_ledger; /* For durability 0. Not replicated. */
+    struct drops drops;            /* See queue/message/drops.h. */
+    struct drops volatile_drops;   /* For durability 0. Not replicated. */
     struct notified notified;
     struct accounts *accounts;  /* Points to state->accounts. */
     uint64_t *work_steps;       /* Points to state->work_steps. */
@@ -560,12 +564,13 @@ message_is_exhausted(const struct message *m)
 
 #define CLOCK_STOPPED UINT64_MAX
 
-/* The times that determine when a message expires, or bounds on them for a set of messages. Each
- * can be CLOCK_STOPPED. */
+/* The times that determine when a message expires, or bounds on them for a set of messages. The
+ * first three can be CLOCK_STOPPED. */
 struct message_clocks {
     uint64_t retained_ms; /* The start of the retention period. */
     uint64_t waiting_ms;  /* The start of the wait that message-ttl-ms limits. */
     uint64_t ttl_end_ms;  /* The end of the message's own time to live. */
+    uint64_t entered_ms;  /* Its entry into the queue, for queue_ttl_ms(). */
 };
 
 /* Returns end_ms, the end of a message's own time to live, or CLOCK_STOPPED if q ignores it. */
@@ -575,17 +580,30 @@ queue_own_ttl_end_ms(const struct queue *q, uint64_t end_ms)
     return q->stops_ttl ? CLOCK_STOPPED : end_ms;
 }
 
+/* Implements queue_ttl_ms() for a message that entered q by q->earlier_ttl_until_ms. */
+uint64_t earlier_ttl_ms(const struct queue *q, uint64_t entered_ms);
+
+/* Returns the message-ttl-ms of a message that entered q at entered_ms. It differs from the setting
+ * if a policy has changed that since (queue/message/earlier_ttl.h). */
+static inline uint64_t
+queue_ttl_ms(const struct queue *q, uint64_t entered_ms)
+{
+    return entered_ms > q->earlier_ttl_until_ms ? q->settings[SETTING_MESSAGE_TTL_MS]
+                                                : earlier_ttl_ms(q, entered_ms);
+}
+
 /* Returns the first time at which a message of q with these clocks has expired, or UINT64_MAX.
  * is_dead is true for a dead letter that is still in q. */
 static inline uint64_t
 queue_deadline_ms(const struct queue *q, bool is_dead, struct message_clocks clocks)
 {
     uint64_t keep_secs = q->settings[is_dead ? SETTING_DLQ_RETENTION_SECS : SETTING_RETENTION_SECS];
-    uint64_t wait_ms = q->settings[SETTING_MESSAGE_TTL_MS];
+    uint64_t wait_ms =
+        clocks.waiting_ms == CLOCK_STOPPED ? SETTING_NO_LIMIT : queue_ttl_ms(q, clocks.entered_ms);
     uint64_t end_ms = queue_own_ttl_end_ms(q, clocks.ttl_end_ms);
     if (keep_secs != 0 && clocks.retained_ms != CLOCK_STOPPED)
         end_ms = min_u64(end_ms, clocks.retained_ms + 1000 * keep_secs + 1);
-    if (wait_ms != SETTING_NO_LIMIT && clocks.waiting_ms != CLOCK_STOPPED)
+    if (wait_ms != SETTING_NO_LIMIT)
         end_ms = min_u64(end_ms, clocks.waiting_ms + wait_ms);
     return end_ms;
 }
@@ -595,15 +613,15 @@ static inline uint64_t
 queue_retention_end_ms(const struct queue *q, bool is_dead, uint64_t since_ms)
 {
     return queue_deadline_ms(q, is_dead,
-                             (struct message_clocks){since_ms, CLOCK_STOPPED, CLOCK_STOPPED});
+                             (struct message_clocks){since_ms, CLOCK_STOPPED, CLOCK_STOPPED, 0});
 }
 
 /* Works like queue_deadline_ms() for message-ttl-ms alone. */
 static inline uint64_t
-queue_ttl_end_ms(const struct queue *q, uint64_t since_ms)
+queue_ttl_end_ms(const struct queue *q, uint64_t entered_ms, uint64_t since_ms)
 {
-    return queue_deadline_ms(q, false,
-                             (struct message_clocks){CLOCK_STOPPED, since_ms, CLOCK_STOPPED});
+    return queue_deadline_ms(
+        q, false, (struct message_clocks){CLOCK_STOPPED, since_ms, CLOCK_STOPPED, entered_ms});
 }
 
 /* Returns the message's due time. Unlike ready_ms, it does not change at a retry. */
@@ -640,6 +658,14 @@ message_waiting_since_ms(const struct message *m)
     return min_u64(max_u64(message_due_ms(m), message_renewed_ms(m)), m->ready_ms);
 }
 
+/* Returns when the message was accepted, or else last dead-lettered into a queue, redriven or moved. */
+static inline uint64_t
+message_entered_ms(const struct message *m)
+{
+    return m->delivery.renewed_secs == 0 ? m->fields.received_ms
+                                         : min_u64(message_renewed_ms(m), m->ready_ms);
+}
+
 /* Returns true if the message has a time to live and is not in a dead-letter queue. */
 static inline bool
 message_has_ttl(const struct message *m)
@@ -667,6 +693,7 @@ message_clocks(const struct message *m)
         .retained_ms = message_retained_since_ms(m),
         .waiting_ms = m->state == MESSAGE_WAITING ? message_waiting_since_ms(m) : CLOCK_STOPPED,
         .ttl_end_ms = message_own_ttl_end_ms(m),
+        .entered_ms = message_entered_ms(m),
     };
 }
 

@@ -72,10 +72,11 @@ policy_defaults_to_quorum(const struct state *s, struct slice host)
 struct stored_policy *
 policy_new(const struct record_policy *f)
 {
-    size_t size = f->host.size + f->name.size + f->pattern.size + f->definition.size;
-    struct stored_policy *p = mem_calloc(1, sizeof *p + size + 4);
+    size_t size =
+        f->host.size + f->name.size + f->pattern.size + f->details.size + f->definition.size;
+    struct stored_policy *p = mem_calloc(1, sizeof *p + size + 5);
     struct slice *texts[] = {&p->fields.host, &p->fields.name, &p->fields.pattern,
-                             &p->fields.definition};
+                             &p->fields.details, &p->fields.definition};
     uint8_t *at = p->bytes;
     p->fields = *f;
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
@@ -127,6 +128,7 @@ policy_is_valid(const struct record_policy *f)
            f->has_slash <= (f->kind == POLICY_OF_HOST && host.size > 0) &&
            (f->name.size == 0) == (f->kind == POLICY_OF_HOST) &&
            is_text(f->name, POLICY_NAME_BYTES) && is_text(f->pattern, POLICY_PATTERN_BYTES) &&
+           is_text(f->details, f->kind == POLICY_OF_HOST ? HOST_DETAILS_BYTES : 0) &&
            is_text(f->definition, POLICY_DEFINITION_BYTES);
 }
 
@@ -188,6 +190,8 @@ code_policy(struct record_codec c, struct record_policy *f)
     CODE_SLICE(c, f->host, CODE_U8);
     CODE_SLICE(c, f->name, CODE_U8);
     CODE_SLICE(c, f->pattern, CODE_U16);
+    if (f->kind == POLICY_OF_HOST)
+        CODE_SLICE(c, f->details, CODE_U16);
     code_rest(c, &f->definition);
 }
 
@@ -200,6 +204,7 @@ policy_encode(struct bytes *out, const struct record_policy *fields)
 void
 policy_decode(struct reader *r, struct record_policy *ret_fields)
 {
+    ret_fields->details = slice_of(NULL, 0);
     code_policy(DECODER(r), ret_fields);
 }
 

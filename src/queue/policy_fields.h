@@ -8,6 +8,7 @@
 #define POLICY_NAME_BYTES       255
 #define POLICY_PATTERN_BYTES    512
 #define POLICY_DEFINITION_BYTES 2048
+#define HOST_DETAILS_BYTES      4096
 
 enum policy_kind {
     /* The defaults of a virtual host. The name and the pattern are empty, and the definition is the
@@ -40,6 +41,9 @@ struct record_policy {
     struct slice host; /* Empty for the default host. */
     struct slice name;
     struct slice pattern;
+    /* For a host, a JSON object with the members that the management API only reports back, such as
+     * "description". It may be empty. */
+    struct slice details;
     struct slice definition; /* A JSON object. If it is empty, the record deletes the policy. */
     uint8_t has_slash;       /* 1 for a host that was created as "/NAME", and otherwise 0. */
 };

@@ -2,6 +2,7 @@
 #include "rpc/declaration.h"
 
 #include "base/json/json.h"
+#include "base/json/json_depth.h"
 #include "base/minmax.h"
 #include "base/text/text.h"
 #include "queue/forward_fields.h"
@@ -100,6 +101,43 @@ declaration_put_ignored(struct api_request *r, const char *names)
         put_change(r, METADATA_DEFAULT, IGNORED_ATTRIBUTE, slice_from_text(names));
 }
 
+bool
+declaration_put_ignored_values(struct api_request *r, struct slice object)
+{
+    struct json_tree_error error;
+    struct json_node tree = {0};
+    bool is_valid = object.size <= IGNORED_VALUES_BYTES && utf8_is_valid(object) &&
+                    json_tree_parse(object, IGNORED_VALUES_MAX, &tree, &error) == ST_OK &&
+                    json_is_embeddable(&tree);
+    if (is_valid && tree.count > 0)
+        put_change(r, METADATA_DEFAULT, IGNORED_VALUES_ATTRIBUTE, object);
+    json_tree_fini(&tree);
+    return is_valid;
+}
+
+bool
+declaration_put_ignored_members(struct api_request *r, const struct json_node *arguments)
+{
+    const bool is_topic = name_is_topic(slice_of(r->queue, r->queue_size));
+    struct bytes text = {0};
+    struct json_writer w;
+    json_write_begin(&w, &text);
+    json_object_begin(&w, NULL);
+    for (uint32_t i = 0; i < arguments->count; i++) {
+        const struct json_node *m = &arguments->children[i];
+        const struct slice name = slice_from_text(m->key);
+        struct slice stored;
+        /* Only a delayed exchange stores its x-delayed-type. */
+        if (!declaration_knows_argument(name, is_topic) ||
+            (slice_equal_text(name, METADATA_DELAYED_TYPE) && !find_change(r, name, &stored)))
+            json_put_tree(&w, m->key, m);
+    }
+    json_object_end(&w);
+    bool fits = declaration_put_ignored_values(r, slice_of(text.data, text.size));
+    bytes_fini(&text);
+    return fits;
+}
+
 struct slice
 declaration_ignored(const struct api_request *r)
 {
@@ -159,6 +197,7 @@ enum argument_id {
     SINGLE_ACTIVE,
     DEAD_EXCHANGE,
     DEAD_KEY,
+    DEAD_STRATEGY,
     CONSUMER_TIMEOUT,
     RETRY_TYPE,
     RETRY_MIN,
@@ -198,6 +237,9 @@ static const struct argument_info {
         "must be a UTF-8 string of at most 255 bytes", .attribute = METADATA_FORWARD_EXCHANGE},
     [DEAD_KEY] = {"x-dead-letter-routing-key", ARGUMENT_TEXT,
         "must be a UTF-8 string of at most 255 bytes", .attribute = METADATA_FORWARD_KEY},
+    [DEAD_STRATEGY] = {"x-dead-letter-strategy", ARGUMENT_TEXT,
+        "must be 'at-most-once' or '" FORWARD_AT_LEAST_ONCE "'",
+        .words = {"at-most-once", FORWARD_AT_LEAST_ONCE}, .attribute = METADATA_FORWARD_STRATEGY},
     [CONSUMER_TIMEOUT] = {"x-consumer-timeout", ARGUMENT_INTEGER,
         "must be an integer of at least 0", .max = INT64_MAX},
     [RETRY_TYPE] = {"x-delayed-retry-type", ARGUMENT_TEXT,
@@ -209,6 +251,18 @@ static const struct argument_info {
         "must be an integer of at least 0", .max = INT64_MAX},
 };
 /* clang-format on */
+
+bool
+declaration_knows_argument(struct slice name, bool is_topic)
+{
+    if (is_topic)
+        return slice_equal_text(name, METADATA_ALTERNATE) ||
+               slice_equal_text(name, METADATA_DELAYED_TYPE);
+    for (unsigned i = 0; i < QUEUE_ARGUMENTS; i++)
+        if (slice_equal_text(name, ARGUMENTS[i].name))
+            return true;
+    return false;
+}
 
 bool
 declaration_add_argument(struct queue_declaration *d, struct slice name, struct argument value)
@@ -256,7 +310,8 @@ declaration_affects_messages(struct slice attribute, enum setting_id *ret_settin
     const struct slice name = declaration_argument_name(attribute);
     *ret_setting = SETTING_COUNT;
     for (unsigned i = 0; i < QUEUE_ARGUMENTS; i++) {
-        if (i != QUEUE_TYPE && slice_equal_text(name, ARGUMENTS[i].name)) {
+        /* A strategy has no effect without the exchange, which counts itself. */
+        if (i != QUEUE_TYPE && i != DEAD_STRATEGY && slice_equal_text(name, ARGUMENTS[i].name)) {
             *ret_setting = settings[i];
             return true;
         }

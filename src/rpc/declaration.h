@@ -9,6 +9,7 @@
 #ifndef HF_RPC_DECLARATION_H
 #define HF_RPC_DECLARATION_H
 
+#include "base/json/json_tree.h"
 #include "base/text/virtual_host.h"
 #include "rpc/api_request.h"
 
@@ -21,8 +22,12 @@
 #define GENERATED_NAME_PREFIX STANDARD_NAME_PREFIX "gen-"
 
 /* The attribute with the unknown arguments of an object's declarations. See identity_add_name(). */
-#define IGNORED_ATTRIBUTE "ignoredArguments"
-#define IGNORED_BYTES     255
+#define IGNORED_ATTRIBUTE        "ignoredArguments"
+#define IGNORED_BYTES            255
+/* The attribute with the unknown arguments of the first declaration, as a JSON object. */
+#define IGNORED_VALUES_ATTRIBUTE "ignoredValues"
+#define IGNORED_VALUES_BYTES     (32u << 10)
+#define IGNORED_VALUES_MAX       4096
 
 /* Returns a new API_DECLARE, API_UNDECLARE or API_PURGE request, or NULL if memory is exhausted.
  * `name` is an original name in the virtual host. If it is empty in the declaration of a queue, the
@@ -40,9 +45,16 @@ void declaration_put_flag(struct api_request *r, const char *attribute, bool is_
 void declaration_set(struct api_request *r, enum setting_id id, uint64_t value);
 /* Returns true if the request declares an exclusive queue. */
 bool declaration_is_exclusive(const struct api_request *r);
+/* Returns true if a queue, or else an exchange, has an argument with this name. */
+bool declaration_knows_argument(struct slice name, bool is_topic);
 /* Adds the names of a declaration's unknown arguments, unless the list is empty. */
 void declaration_put_ignored(struct api_request *r, const char *names);
-/* Returns that list, which is borrowed from r and may be empty. */
+/* Adds the JSON object with the values of the unknown arguments, unless it is empty. Returns false
+ * and adds nothing if it exceeds IGNORED_VALUES_BYTES or is not UTF-8. */
+bool declaration_put_ignored_values(struct api_request *r, struct slice object);
+/* Works like declaration_put_ignored_values() for the unknown members of a JSON object. */
+bool declaration_put_ignored_members(struct api_request *r, const struct json_node *arguments);
+/* Returns the list of declaration_put_ignored(), which is borrowed from r and may be empty. */
 struct slice declaration_ignored(const struct api_request *r);
 
 /* Appends the metadata that an object would have without its policies. */
@@ -66,7 +78,7 @@ struct argument {
     struct slice text; /* Borrowed. */
 };
 
-#define QUEUE_ARGUMENTS     15
+#define QUEUE_ARGUMENTS     16
 #define QUEUE_TYPE_ARGUMENT "x-queue-type"
 /* This declared type matches every declaration. An import or a host's default type sets it. */
 #define QUEUE_TYPE_ANY      "any"

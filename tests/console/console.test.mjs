@@ -139,7 +139,7 @@ describe("the console", () => {
     await tab.sees("The message has left the queue: acknowledged");
     await tab.examineIfFull("test-message-life");
     await tab.answer("Close");
-    await tab.sees(/Failed deliveries 0\.0% .*Mean from delivery to ack \d/);
+    await tab.sees(/Handler duration Mean from delivery to ack \d/);
     await tab.link("Acknowledged").waitFor();
     await tab.click("Discarded");
     await tab.sees("No recorded message has this outcome.");
@@ -180,7 +180,9 @@ describe("the console", () => {
     await tab.sees(/mailer:7 \S+:\d+, consumer \d+.* WebSocket test\/1\.0 .* 3 of 3/);
     await tab.sees(/Depth Pending \d+ Dead 34 Oldest age/);
     await checkCharts();
+    await tab.click(/^Show all/);
     await tab.sees("max-deliveries auto The maximum number of deliveries of a message, in every protocol.");
+    await tab.click("Show fewer");
     await tab.sees("digest-de 12 digest-en 6");
     await tab.sees("After 20 failures in WebSocket consumers, or a rejection, a message stays");
     await tab.examine("queue");
@@ -523,6 +525,7 @@ describe("the console", () => {
     await tab.sees(/steady-b 2 .* steady-a 1/);
 
     await tab.visit("queue/steady-a", "Settings");
+    await tab.click(/^Show all/);
     await tab.click("Change max-deliveries, now auto");
     await tab.fill({ Value: "4" });
     await first.publish(1);
@@ -537,7 +540,6 @@ describe("the console", () => {
     await tab.answer("Save");
     assert.equal(first.show().settings["ack-timeout-secs"], 3600);
 
-    await tab.click(/^Show all/);
     await tab.click("Change retention-secs, now 0");
     await tab.fill({ Value: "1h" });
     await tab.dialog.getByRole("button", { name: "Save", exact: true }).click();
@@ -959,7 +961,7 @@ describe("the console", () => {
 
   it("shows only the actions that a key permits, and signs out when the key is revoked", async () => {
     const verbs =
-      /^(Send a test|Pause|Move|Purge|Redrive 1|Delete 1|Delete this|Change max-deliveries|Change max-messages)/;
+      /^(Send a test|Pause|Move|Purge|Redrive 1|Delete 1|Delete this|Change max-deliveries|Change max-messages(?=,))/;
     const offers = {
       inspect: [],
       "inspect,publish": ["Send a test"],
@@ -979,6 +981,7 @@ describe("the console", () => {
     await tab.switchKey(key);
     for (const permissions in offers) {
       await tab.visit(`queue/${nameFor(permissions)}`, "Dead 1");
+      await tab.click(/^Show all/);
       const labels = await tab
         .button(verbs)
         .evaluateAll((all) => all.map((button) => button.ariaLabel ?? button.textContent));

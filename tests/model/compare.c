@@ -303,7 +303,7 @@ watch_expiry(const struct copy *c, const struct observation *o)
     EACH_COPY (other, q)
         compare_end_if(q->exchange != NULL && c->state != DEAD &&
                            MIN_OF(MIN_OF(other->ttl_end_ms, other->content.expiration_ms),
-                                  q->settings[MESSAGE_TTL]) < UNLIMITED,
+                                  policies_ttl_of(other)) < UNLIMITED,
                        "retention competes with forwarding");
 }
 

@@ -38,8 +38,9 @@ enum observation_type {
 
 enum removal {
     LEFT_DELETED,
-    LEFT_EXPIRED, /* Delivered or not. */
-    LEFT_DISCARDED,
+    LEFT_EXPIRED,   /* Delivered or not. */
+    LEFT_DISCARDED, /* Rejected, exhausted or beyond a length limit. */
+    LEFT_UNROUTABLE,
     LEFT_MERGED,
     LEFT_LOST,
     LEFT_ACKED,

@@ -65,8 +65,8 @@ print_observation(const struct observation *o)
                                         "death",      "revival",       "departure",    "deletion",
                                         "task-end",   "occurrence",    "definition",   "delivery",
                                         "settlement", "confirmed-ack", "consumer-end", "purge-end"};
-    static const char *const removals[] = {"deleted", "expired", "discarded", "merged",
-                                           "lost",    "acked",   "moved"};
+    static const char *const removals[] = {"deleted", "expired", "discarded", "unroutable",
+                                           "merged",  "lost",    "acked",     "moved"};
     static const char *const deaths[] = {"rejected", "exhausted", "operator",
                                          "expired",  "dropped",   "other"};
     printf("  %.3f %s %s", (double)(o->at_ms - start_ms) / 1000, types[o->type], o->queue);
@@ -458,8 +458,9 @@ drain(const struct object *q, unsigned round)
         play_extra("amqp091.%u consume %s prefetch=20 auto-ack",
                    100 + (unsigned)(q - model.objects), q->name);
     if (round > 0 && q->name[0] != 's' &&
-        MIN_OF(q->settings[MESSAGE_TTL],
-               MIN_OF(q->settings[MAX_LENGTH], q->settings[MAX_LENGTH_BYTES])) < UNLIMITED)
+        (q->earlier_ttl_count > 0 ||
+         MIN_OF(q->settings[MESSAGE_TTL],
+                MIN_OF(q->settings[MAX_LENGTH], q->settings[MAX_LENGTH_BYTES])) < UNLIMITED))
         play_extra("ctl queue set %s message-ttl-ms=unlimited max-length=unlimited "
                    "max-length-bytes=unlimited",
                    q->name);

@@ -21,11 +21,14 @@
 #include "broker/core/dead_letters.h"
 #include "broker/core/message_history.h"
 #include "broker/core/work.h"
+#include "broker/manage/declare.h"
 #include "broker/manage/name_walk.h"
 #include "cluster/address.h"
 #include "diagnostics/browse.h"
 #include "diagnostics/consumers.h"
 #include "diagnostics/dead_route.h"
+#include "diagnostics/declared.h"
+#include "diagnostics/policies.h"
 #include "diagnostics/ranking.h"
 #include "diagnostics/report.h"
 #include "node/certificates.h"
@@ -41,7 +44,6 @@
 /* The time for which a task remains listed after it ends. */
 #define TASK_LISTED_MS (10 * MINUTE_MS)
 #define EVENTS_LISTED  5
-#define SEARCH_COUNT   20
 #define ALSO_IN_LISTED 100
 #define HELP_COLUMNS   76
 
@@ -458,6 +460,26 @@ put_setting(const struct command *command,
     json_object_end(w);
 }
 
+/* Writes what the show commands report about the declaration, the policies and the tags of q. */
+static void
+put_definition(struct json_writer *w, const struct queue *q)
+{
+    struct bytes unused = {0};
+    policy_report(w, &unused, q);
+    declared_report_ignored(w, &unused, q);
+    command_put_metadata(w, q);
+    bytes_fini(&unused);
+}
+
+/* Stores the settings that q would have if nobody had chosen any. */
+static void
+get_defaults(const struct command *command, const struct queue *q, uint64_t *ret_values)
+{
+    command_default_settings(command, q->name, command_kind_of(command, q), q->tier, ret_values);
+    if (declared_exists(q))
+        declare_apply_defaults(slice_of(NULL, 0), false, ret_values);
+}
+
 void
 handle_queue_inspect(struct command *command)
 {
@@ -476,13 +498,20 @@ handle_queue_inspect(struct command *command)
     put_protocols(&r.w, consumer_protocols_of(q));
     dead_route_report(&r.w, NULL, q);
     command_put_holder(command, &r.w, NULL, q);
-    command_put_metadata(&r.w, q);
+    put_definition(&r.w, q);
     rank_tasks(&tasks, q, 0);
     put_tasks(command, &r.w, &tasks);
     json_array_begin(&r.w, "settings");
     for (enum setting_id id = 0; id < SETTING_COUNT; id++)
         if (setting_exists_for(kind, id))
             put_setting(command, &r.w, q, id);
+    json_array_end(&r.w);
+    uint64_t defaults[SETTING_COUNT];
+    get_defaults(command, q, defaults);
+    json_array_begin(&r.w, "changed_settings");
+    for (enum setting_id id = 0; id < SETTING_COUNT; id++)
+        if (setting_exists_for(kind, id) && q->settings[id] != defaults[id])
+            json_put_string(&r.w, NULL, setting_info(id)->name);
     json_array_end(&r.w);
     json_object_end(&r.w);
     command_done(command);
@@ -544,7 +573,7 @@ handle_topic_inspect(struct command *command)
         return;
     struct report r = begin(command);
     report_topic(&r, q);
-    command_put_metadata(&r.w, q);
+    put_definition(&r.w, q);
     json_object_end(&r.w);
     command_done(command);
 }
@@ -570,7 +599,7 @@ read_search(const struct options *o, struct search *search, struct uuid *after)
     *search = (struct search){
         .state = o->message_state != NULL ? browse_find_state(o->message_state) : BROWSE_WAITING,
         .after = o->after != NULL ? after : NULL,
-        .count = o->count != 0 ? (uint32_t)o->count : SEARCH_COUNT,
+        .count = o->count != 0 ? (uint32_t)o->count : LIMIT_SEARCH_DEFAULT_COUNT,
     };
     if (search->count > SEARCH_COUNT_MAX)
         search->count = SEARCH_COUNT_MAX;

@@ -5,20 +5,25 @@
 #include "admin/authz.h"
 #include "admin/commands/table.h"
 #include "admin/page.h"
+#include "base/json/json_depth.h"
 #include "base/log.h"
 #include "base/text/pattern.h"
+#include "base/text/plural.h"
 #include "base/text/printable.h"
 #include "base/text/text.h"
 #include "broker/core/work.h"
 #include "broker/manage/policies.h"
+#include "diagnostics/declared.h"
 #include "diagnostics/policies.h"
 #include "node/parts.h"
 #include "rpc/policy_keys.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #define SHOWN_KEY_BYTES 64
+#define SHOWN_MATCHES   100
 
 /* --- Permissions --- */
 
@@ -216,6 +221,50 @@ put_remark(struct command *command,
     bytes_printf(&command->text, "\n%s: %.*s", key, (int)text->size, (const char *)text->data);
 }
 
+struct matches {
+    struct json_writer *w;
+    struct bytes lines;
+    uint64_t count;
+};
+
+static void
+put_match_cb(void *ctx, const struct queue *q)
+{
+    struct matches *all = ctx;
+    if (all->count++ >= SHOWN_MATCHES)
+        return;
+    json_object_begin(all->w, NULL);
+    declared_put_text(all->w, "name", declared_name(q));
+    json_put_string(all->w, "kind", q->topic != NULL ? "exchange" : "queue");
+    json_put_u64(all->w, "messages", q->counts.messages);
+    policy_put_names(all->w, q);
+    json_object_end(all->w);
+    bytes_printf(&all->lines, "\n  %s ", q->topic != NULL ? "exchange" : "queue");
+    printable_put_inline(&all->lines, declared_name(q));
+    if (q->topic == NULL)
+        bytes_printf(&all->lines, ", %" PRIu64 " message%s", q->counts.messages,
+                     plural(q->counts.messages));
+    policy_describe_names(&all->lines, ", now with the ", q);
+}
+
+static void
+put_matches(struct command *command, struct json_writer *w, const struct record_policy *f)
+{
+    struct matches all = {.w = w};
+    json_array_begin(w, "matches");
+    bool is_complete = policies_visit_matches(command_broker(command), f, put_match_cb, &all);
+    json_array_end(w);
+    json_put_u64(w, "match_count", all.count);
+    json_put_bool(w, "complete", is_complete);
+    bytes_printf(&command->text, "\nit matches %s%" PRIu64 " object%s%s",
+                 is_complete ? "" : "at least ", all.count, plural(all.count),
+                 all.count > SHOWN_MATCHES ? ", including:"
+                 : all.count > 0           ? ":"
+                                           : "");
+    bytes_put(&command->text, all.lines.data, all.lines.size);
+    bytes_fini(&all.lines);
+}
+
 /* Stores or deletes a policy that has passed command_admit_policy(), and replies. */
 static void
 change_policy(struct command *command, const struct record_policy *f, const struct bytes *note)
@@ -241,6 +290,8 @@ change_policy(struct command *command, const struct record_policy *f, const stru
                  f->definition.size == 0 ? "deleted"
                  : exists                ? "replaced"
                                          : "created");
+    if (command->options.is_dry_run)
+        put_matches(command, &w, f);
     put_remark(command, &w, "note", note);
     put_remark(command, &w, "warning", &warning);
     json_object_end(&w);
@@ -312,11 +363,27 @@ policy_tick(struct node *n)
 
 /* --- Hosts --- */
 
-/* `type` is NULL to keep the stored type, and empty to delete the host. */
+bool
+command_read_details(struct command *command, const struct json_node *details, struct bytes *out)
+{
+    if (details->count > 0)
+        json_tree_print(details, false, out);
+    if (json_is_embeddable(details) && out->size <= HOST_DETAILS_BYTES)
+        return true;
+    command_fail(command, EXIT_USAGE,
+                 "the details of a vhost, such as its description, must be a JSON object of at "
+                 "most %d bytes and %d levels",
+                 HOST_DETAILS_BYTES, JSON_EMBEDDED_DEPTH);
+    return false;
+}
+
+/* `type` is NULL to keep the stored type, and empty to delete the host. `details` is NULL to keep
+ * the stored ones. */
 static void
-change_host(struct command *command, const char *type)
+change_host(struct command *command, const char *type, const struct bytes *details)
 {
     struct record_policy f = {POLICY_OF_HOST, .name = slice_from_text("")};
+    uint8_t kept[HOST_DETAILS_BYTES]; /* The change frees the stored details. */
     if (!command_read_host(command, command->args[0], &f.host))
         return;
     const struct stored_policy *old = policy_find(command_state(command), f.kind, f.host, f.name);
@@ -325,13 +392,19 @@ change_host(struct command *command, const char *type)
     if (type == NULL)
         type = policy_defaults_to_quorum(command_state(command), f.host) ? "quorum" : "classic";
     f.definition = slice_from_text(type);
+    if (details != NULL)
+        f.details = slice_of(details->data, details->size);
+    else if (!is_new)
+        f.details = slice_of(memcpy(kept, old->fields.details.data, old->fields.details.size),
+                             old->fields.details.size);
     if (!command_admit_policy(command, &f, NULL))
         return;
     if (is_new && type[0] == '\0') {
         command_fail(command, EXIT_NOT_FOUND, "the vhost '%s' is not stored", command->args[0]);
         return;
     }
-    unsigned code = is_new || !slice_equal(old->fields.definition, f.definition)
+    unsigned code = is_new || !slice_equal(old->fields.definition, f.definition) ||
+                            !slice_equal(old->fields.details, f.details)
                         ? policies_set(command_broker(command), &f)
                         : 0;
     if (code != 0) {
@@ -348,13 +421,23 @@ change_host(struct command *command, const char *type)
 void
 handle_vhost_set(struct command *command)
 {
-    change_host(command, command->options.default_queue_type);
+    const struct options *o = &command->options;
+    struct json_tree_error error;
+    struct json_node tree = {0};
+    struct bytes details = {0};
+    if (o->details != NULL &&
+        json_tree_parse(slice_from_text(o->details), HOST_DETAILS_BYTES, &tree, &error) != ST_OK)
+        command_fail(command, EXIT_USAGE, "the details are not valid JSON: %s", error.text);
+    else if (o->details == NULL || command_read_details(command, &tree, &details))
+        change_host(command, o->default_queue_type, o->details != NULL ? &details : NULL);
+    json_tree_fini(&tree);
+    bytes_fini(&details);
 }
 
 void
 handle_vhost_delete(struct command *command)
 {
-    change_host(command, "");
+    change_host(command, "", &(struct bytes){0});
 }
 
 /* --- Lists --- */

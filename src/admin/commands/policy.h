@@ -50,4 +50,9 @@ void command_put_policies(struct command *command,
                                          struct json_writer *,
                                          const struct record_policy *));
 
+/* Stores the details of a host as text in the empty buffer `out`, which stays empty if they have no
+ * member. If they are invalid, sends an error reply, frees the command and returns false. */
+bool
+command_read_details(struct command *command, const struct json_node *details, struct bytes *out);
+
 #endif

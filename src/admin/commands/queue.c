@@ -99,6 +99,7 @@ list_queue(struct page *p, const struct name_entry *e)
         forwarded_tally_count(&CONTAINER_OF(p, struct queue_list, page)->tally, q);
     json_object_begin(&p->w, NULL);
     put_queue(&p->w, command, q);
+    policy_put_names(&p->w, q);
     report_forwarded(&p->w, &forwarded);
     if (s->queue_count <= SETTINGS_LISTED_MAX) {
         report_ledger(&p->w, q);

@@ -313,6 +313,9 @@ check_effects(struct bytes *notes, const struct queue *q, const struct record_se
     if (note != NULL &&
         (has_setting(set, SETTING_DELAY_SECS) || has_setting(set, SETTING_RETENTION_SECS)))
         bytes_printf(notes, "\n%s", note);
+    if (has_setting(set, SETTING_MESSAGE_TTL_MS) && q->earlier_ttl_until_ms != 0 &&
+        values[SETTING_MESSAGE_TTL_MS] != SETTING_NO_LIMIT && q->counts.messages > q->counts.dead)
+        return "message-ttl-ms may remove the older messages that a policy has spared";
     return deletion_warning(q, values, q->metadata);
 }
 

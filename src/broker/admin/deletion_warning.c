@@ -2,6 +2,7 @@
 #include "broker/admin/deletion_warning.h"
 
 #include "broker/core/dead_letters.h"
+#include "queue/forward_fields.h"
 #include "queue/message/requeue.h"
 #include "queue/metadata.h"
 #include "queue/topic/subscription.h"
@@ -57,34 +58,63 @@ archive_warning(const struct queue *q, const uint64_t *values)
 }
 
 static const char *
-pending_warning(const struct queue *q, const uint64_t *values, struct blob *metadata)
+limit_warning(const struct queue *q, const uint64_t *values, struct blob *metadata)
 {
     uint64_t lag = queue_lag(q->state, q);
     uint64_t expires_ms = metadata_number(metadata_slice(metadata), METADATA_EXPIRES_MS);
     uint64_t old_expires_ms = metadata_number(metadata_slice(q->metadata), METADATA_EXPIRES_MS);
-    struct queue changed = *q;
-    changed.settings = values;
-    changed.metadata = metadata;
-    /* An expired queue stays while its dead letters wait for a full or paused destination. */
-    bool stops_waiting = q->counts.dead > 0 && queue_forwards(q) && !queue_forwards(&changed);
     if (q->counts.messages + lag > 0 && expires_ms != 0 &&
-        (old_expires_ms == 0 || expires_ms < old_expires_ms || stops_waiting))
+        (old_expires_ms == 0 || expires_ms < old_expires_ms))
         return "the queue will be deleted with its messages if it stays unused";
     if (q->counts.messages - q->counts.dead + lag == 0)
         return NULL;
     if (is_tightened(q, values, SETTING_RETENTION_SECS))
         return "the shorter retention-secs may delete pending messages";
-    if (values[SETTING_MESSAGE_TTL_MS] < q->settings[SETTING_MESSAGE_TTL_MS])
+    /* New metadata comes from policies_plan(), which spares the pending messages. */
+    if (values[SETTING_MESSAGE_TTL_MS] < q->settings[SETTING_MESSAGE_TTL_MS] &&
+        metadata == q->metadata)
         return "the shorter message-ttl-ms may remove pending messages";
     if (starts_dropping(q, values, lag))
         return "with on-overflow=drop-head, the length limit may remove pending messages";
+    return NULL;
+}
+
+/* Returns a warning about the changes that delete nothing at once. */
+static const char *
+later_warning(const struct queue *q, const uint64_t *values, struct blob *metadata)
+{
+    struct queue changed = *q;
+    changed.settings = values;
+    changed.metadata = metadata;
+    if (q->counts.messages - q->counts.dead + queue_lag(q->state, q) == 0)
+        return NULL;
     if (deletes(&changed, DEAD_ATTEMPTS) &&
         (!deletes(q, DEAD_ATTEMPTS) || lowers_delivery_limit(q, values)))
         return "pending messages that reach the delivery limit will be deleted";
     if (deletes(&changed, DEAD_NACK) && !deletes(q, DEAD_NACK))
         return "pending messages that a consumer rejects will be deleted";
-    if (deletes(&changed, DEAD_EXPIRED) && !deletes(q, DEAD_EXPIRED))
-        return "pending messages that expire or exceed a length limit will be deleted";
+    if (values[SETTING_MESSAGE_TTL_MS] < q->settings[SETTING_MESSAGE_TTL_MS])
+        return "pending messages keep their time to live, and later ones expire sooner once those "
+               "are gone";
+    return NULL;
+}
+
+/* A busy queue is empty for most of the time, so these warnings do not depend on its messages. */
+static const char *
+route_warning(const struct queue *q, struct slice map)
+{
+    const struct slice old_map = metadata_slice(q->metadata);
+    struct forward_target old, now;
+    if (!forward_target_get(q->name, old_map, &old))
+        return NULL;
+    if (!forward_target_get(q->name, map, &now))
+        return "the dead-letter exchange is removed, so failed and expired messages may be deleted";
+    if (!slice_equal(old.exchange, now.exchange) || old.has_key != now.has_key ||
+        !slice_equal(old.key, now.key))
+        return "the dead-letter route changes, and expired messages are deleted if it leads "
+               "nowhere";
+    if (forward_is_at_least_once(old_map) && !forward_is_at_least_once(map))
+        return "without at-least-once, expired messages that reach no queue will be deleted";
     return NULL;
 }
 
@@ -93,7 +123,13 @@ deletion_warning(const struct queue *q, const uint64_t *values, struct blob *met
 {
     if (q->topic != NULL)
         return archive_warning(q, values);
-    const char *pending = pending_warning(q, values, metadata);
+    const char *route = route_warning(q, metadata_slice(metadata));
+    const char *pending = limit_warning(q, values, metadata);
+    if (route != NULL && pending != NULL)
+        return "the dead-letter route changes, and the new limits may delete pending messages or "
+               "the whole queue";
+    if (pending == NULL)
+        pending = route != NULL ? route : later_warning(q, values, metadata);
     if (dead_letters_count(q->state, q) == 0 ||
         !is_tightened(q, values, SETTING_DLQ_RETENTION_SECS))
         return pending;

@@ -30,7 +30,9 @@
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/archive_trim.h"
 #include "queue/jobs/job_index.h"
+#include "queue/message/earlier_ttl.h"
 #include "queue/message/producer.h"
+#include "queue/metadata.h"
 #include "queue/snapshot/digest.h"
 #include "queue/task.h"
 
@@ -248,7 +250,7 @@ create_queue(struct import *x,
     change_apply(b, &record);
     /* This precedes leader_queue_new(), so that the pager does not measure it as traffic. */
     record.type = RECORD_LEDGER_ADD;
-    record.ledger.is_imported = 1;
+    record.ledger = (struct record_ledger){.is_imported = 1};
     memcpy(record.ledger.removed, from->removed, sizeof from->removed);
     propose(b, &record);
     struct queue *q = leader_queue_new(b, state_queue(b->state, record.queue))->queue;
@@ -261,6 +263,17 @@ create_queue(struct import *x,
             propose(b, &record);
     }
     return q;
+}
+
+static void
+store_metadata(struct broker *b, const struct queue *q, struct slice metadata, uint64_t shift_ms)
+{
+    struct bytes map = {0};
+    bytes_put_slice(&map, metadata);
+    earlier_ttl_shift(&map, shift_ms);
+    const struct slice shifted = slice_of(map.data, map.size);
+    (void)broker_metadata_store(b, q, metadata_is_valid(shifted) ? shifted : metadata);
+    bytes_fini(&map);
 }
 
 /* Creates header->queues[index] with a running import task. */
@@ -285,7 +298,7 @@ begin_queue(struct import *x, const struct import_header *header, int index, uin
         propose(b, &(struct record){.type = is_topic ? RECORD_TOPIC_CREATE : RECORD_QUEUE_DEDICATE,
                                     .queue = q->number});
     audit_creation(b, q);
-    (void)broker_metadata_store(b, q, from->metadata);
+    store_metadata(b, q, from->metadata, shift_ms);
     declare_adapt_import(b, q);
     broker_metadata_set_attribute(b, q, METADATA_ROUTE_CREATOR,
                                   metadata_attribute(from->metadata, METADATA_ROUTE_CREATOR));

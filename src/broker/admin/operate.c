@@ -320,6 +320,16 @@ copy_retention_to_dlq(struct broker *b, const struct queue *q)
     leader_queue_settings_changed(b, leader_queue_use(dlq));
 }
 
+/* reject-publish is also the default, so only a mark shows a policy that an operator has chosen it. */
+static void
+note_overflow(struct broker *b, const struct queue *q)
+{
+    bool is_marked = metadata_has(metadata_slice(q->metadata), METADATA_IS_DECLARED) &&
+                     q->settings[SETTING_ON_OVERFLOW] == ON_OVERFLOW_REJECT;
+    broker_metadata_set_attribute(b, q, METADATA_KEEPS_REJECTING,
+                                  slice_from_text(is_marked ? "true" : ""));
+}
+
 void
 broker_complete_key_mode(struct record_settings_set *set, const uint64_t *settings)
 {
@@ -404,6 +414,10 @@ operate_set_settings(struct broker *b,
     for (uint32_t i = 0; i < set->count; i++)
         if (set->items[i].id == SETTING_DLQ_RETENTION_SECS && !keeps_dlq)
             copy_retention_to_dlq(b, q);
+        else if (set->items[i].id == SETTING_MESSAGE_TTL_MS)
+            broker_metadata_set_attribute(b, q, METADATA_EARLIER_TTL, slice_of(NULL, 0));
+        else if (set->items[i].id == SETTING_ON_OVERFLOW)
+            note_overflow(b, q);
         else if (set->items[i].id == SETTING_DEAD_LETTER_QUEUE && !queue_forwards(q))
             grants_record_target(b, q);
     batch_unpin(b);

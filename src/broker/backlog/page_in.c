@@ -678,14 +678,14 @@ is_too_early(const struct step *s, struct backlog_segment *g, const struct store
     bool is_early = g->stream.kind == BACKLOG_WAITING && m->ready_ms > until_ms;
     if (!g->leader.is_trimmed || !backlog_has_message(g, stored->number))
         return is_early;
-    struct backlog_head head = {stored->number, message_waiting_since_ms(m),
+    struct backlog_head head = {stored->number, message_waiting_since_ms(m), message_entered_ms(m),
                                 queue_own_ttl_end_ms(s->q, message_own_ttl_end_ms(m))};
     if (queue_forwards(s->q)) /* Trimming then also applies the retention. */
         head.ttl_end_ms = min_u64(
             head.ttl_end_ms, queue_retention_end_ms(s->q, false, message_retained_since_ms(m)));
     g->leader.head = head;
-    return is_early &&
-           min_u64(queue_ttl_end_ms(s->q, head.waiting_ms), head.ttl_end_ms) > s->now_ms;
+    return is_early && min_u64(queue_ttl_end_ms(s->q, head.entered_ms, head.waiting_ms),
+                               head.ttl_end_ms) > s->now_ms;
 }
 
 /* Pages in the data that the fetch has, within the limits, and starts its next read if it

@@ -148,7 +148,8 @@ is_candidate(const struct selector *s, const struct candidates *c, const struct 
         is_delayed(s, m) != c->is_delayed)
         return false;
     /* Trimming would read the head back at once to find out when it expires. */
-    if (m->is_read_ahead && queue_has_ttl(s->q) && pager_has_consumers(s->b, s->lq) &&
+    if (m->is_read_ahead && queue_has_ttl(s->q) &&
+        (s->q->earlier_ttl_until_ms != 0 || pager_has_consumers(s->b, s->lq)) &&
         m == waiting_first_of(s->q, m->fields.priority))
         return false;
     if (c->stream.key_size > 0)

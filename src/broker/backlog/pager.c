@@ -6,6 +6,7 @@
 #include "broker/backlog/wakeups.h"
 #include "broker/core/internal.h"
 #include "queue/message/capacity.h"
+#include "queue/message/earlier_ttl.h"
 #include "queue/message/keys.h"
 #include "queue/message/waiting.h"
 
@@ -229,9 +230,8 @@ pager_front_end_ms(const struct queue *q, const struct backlog_segment *g)
 {
     const struct backlog_head *head = &g->leader.head;
     bool is_known = head->waiting_ms != 0 && backlog_has_message(g, head->number);
-    /* The wait of a message that was requeued began before its ready time. */
-    uint64_t since_ms = min_u64(g->front.ready_ms, g->min_retained_ms);
-    uint64_t at_ms = queue_ttl_end_ms(q, is_known ? head->waiting_ms : since_ms);
+    uint64_t at_ms = is_known ? queue_ttl_end_ms(q, head->entered_ms, head->waiting_ms)
+                              : earlier_ttl_front_end_ms(q, g);
     bool forwards = queue_forwards(q);
     if (forwards) /* See head_end_ms() in broker/delivery/trim.c. */
         at_ms = min_u64(at_ms, queue_retention_end_ms(

@@ -202,7 +202,8 @@ broker_read_latest(const struct broker *b,
     const struct stored_event *e = events_newest(b->state);
     for (int scanned = 0; e != NULL && count > 0 && scanned < PAGE_SCANNED; e = events_prev(e)) {
         work_charge(b, WORK_VISIT_STEPS);
-        if (e->fields.action == EVENT_READ) /* bound: EVENTS_CAPACITY_BYTES */
+        /* bound: EVENTS_CAPACITY_BYTES. A change of a policy has an event for each object. */
+        if (e->fields.action == EVENT_READ || e->fields.action == EVENT_POLICY_APPLY)
             continue;
         scanned++;
         bool is_wanted = which == LATEST_AUDIT || e->fields.action == EVENT_LEADER;

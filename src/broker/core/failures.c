@@ -119,7 +119,7 @@ static uint64_t
 count_given_up(const struct queue *q)
 {
     return q->totals.dead_for[DEAD_NACK] + q->totals.dead_for[DEAD_ATTEMPTS] +
-           ledger_removed(q, REMOVED_DISCARDED);
+           ledger_removed(q, REMOVED_DISCARDED) + ledger_removed(q, REMOVED_EXHAUSTED);
 }
 
 void

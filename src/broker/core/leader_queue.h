@@ -44,7 +44,8 @@ void leader_queue_replicate_ledger(struct broker *b, struct leader_queue *lq, ui
 static inline bool
 queue_has_ttl(const struct queue *q)
 {
-    return q->counts.with_ttl > 0 || q->settings[SETTING_MESSAGE_TTL_MS] != SETTING_NO_LIMIT;
+    return q->counts.with_ttl > 0 || q->settings[SETTING_MESSAGE_TTL_MS] != SETTING_NO_LIMIT ||
+           q->earlier_ttl_until_ms != 0;
 }
 
 #endif

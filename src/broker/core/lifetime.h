@@ -16,6 +16,7 @@ struct lifetime {
     uint64_t used_mono_ms;
     uint64_t ended_ms; /* When the queue began to wait only for its forwarding, or 0. */
     bool is_forwarded; /* True once the messages that were dead or expired by then have left. */
+    bool was_held; /* True if a message in flight has kept the queue in use at the last check. */
     bool is_owner_closed;
 };
 

@@ -43,7 +43,7 @@ expires_ms(const struct queue *q, const struct backlog_segment *g, struct expiry
         times.ttl_end_ms = UINT64_MAX;
     return queue_deadline_ms(
         q, g->stream.kind == BACKLOG_DEAD,
-        (struct message_clocks){times.retained_ms, CLOCK_STOPPED, times.ttl_end_ms});
+        (struct message_clocks){times.retained_ms, CLOCK_STOPPED, times.ttl_end_ms, 0});
 }
 
 static struct expiry_times

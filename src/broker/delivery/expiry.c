@@ -39,7 +39,7 @@ dead_letter(struct broker *b,
     delay_message_leaves(lq, m);
     dispatch_soon(b, lq);
     if (m->fields.durability == 0) {
-        message_remove(b->state, m, REMOVED_DISCARDED);
+        message_remove(b->state, m, removal_of_death(reason));
         return;
     }
     struct requeue how = requeue_begin(b, lq->queue, trim_length_of(m), batch_begin(b, false));
@@ -74,7 +74,7 @@ expiry_drop(struct broker *b, struct leader_queue *lq, struct message *m)
         return;
     }
     work_charge(b, REMOVAL_STEPS);
-    withdraw_message(b, lq, m, REMOVED_DISCARDED);
+    withdraw_message(b, lq, m, REMOVED_OVERFLOWED);
     dispatch_soon(b, lq);
 }
 

@@ -179,11 +179,21 @@ forward_queue_fini(struct leader_queue *lq)
     lq->forward.forwarder = NULL;
 }
 
+/* Returns true if the oldest message is older than the queue's time to live, or has arrived after its
+ * removal. It then holds back all others until a consumer takes it. */
+static bool
+has_lasting_head(const struct queue *q)
+{
+    return q->earlier_ttl_until_ms != 0 && q->counts.with_ttl == 0 &&
+           q->counts.messages > q->counts.dead &&
+           queue_ttl_ms(q, backlog_first_received_ms(q)) == SETTING_NO_LIMIT;
+}
+
 bool
 forward_is_delay_queue(const struct queue *q)
 {
     return queue_has_ttl(q) && q->counts.in_flight == 0 && ledger_removed(q, REMOVED_ACKED) == 0 &&
-           queue_forwards(q);
+           queue_forwards(q) && !has_lasting_head(q);
 }
 
 /* Returns one of the held_count + 1 cursors, or NULL if it has nothing to do. */
@@ -288,6 +298,12 @@ count_unforwarded(const struct attempt *a, const struct message *m)
     notifications_schedule(a->b, a->lq);
 }
 
+static bool
+leaves(const struct attempt *a)
+{
+    return a->verdict == SUCCESSOR_ADMITTED || a->verdict == SUCCESSOR_DROPPED;
+}
+
 static void
 examine(struct attempt *a, const struct message *m)
 {
@@ -322,13 +338,11 @@ static enum scan_action
 visit_cb(void *ctx, struct message *m)
 {
     struct attempt *a = ctx;
-    if (a->verdict == SUCCESSOR_ADMITTED ||
+    if (leaves(a) ||
         (!uuid_is_zero(&a->id) && uuid_compare(&a->id, &m->id) != 0 && !work_may_continue(a->b)))
         return SCAN_STOP;
     examine(a, m);
-    return a->verdict == SUCCESSOR_ADMITTED ? SCAN_PAGE_IN
-           : must_wait(a)                   ? SCAN_STOP
-                                            : SCAN_CONTINUE;
+    return leaves(a) ? SCAN_PAGE_IN : must_wait(a) ? SCAN_STOP : SCAN_CONTINUE;
 }
 
 static void
@@ -354,7 +368,7 @@ search_pass(struct attempt *a)
         a->verdict = SUCCESSOR_WAITS;
     } else if (!progress.is_end) {
         c->seen = progress.seen;
-        if (!range.is_resident_only && a->verdict != SUCCESSOR_ADMITTED)
+        if (!range.is_resident_only && !leaves(a))
             c->due_ms = a->b->clock.time_ms + YIELD_MS;
     } else {
         a->is_end = true;
@@ -373,21 +387,36 @@ back_off(struct attempt *a)
 }
 
 static void
-publish(struct attempt *a)
+drop_unroutable(struct broker *b, struct message *m)
+{
+    struct leader_queue *from = leader_queue_use(m->queue);
+    const struct record_message fields = {.id = m->id, .removal = REMOVED_UNROUTABLE};
+    work_charge(b, WORK_DECISION_STEPS);
+    batch_begin(b, false);
+    message_remove(b->state, m, REMOVED_UNROUTABLE);
+    batch_add_message(b, from, RECORD_DLQ_DELETE, &fields);
+}
+
+static void
+pass_on(struct attempt *a)
 {
     /* A page-in can change the id of a topic message, or find that its body is corrupt. */
     struct message *m = queue_message(a->lq->queue, &a->id);
+    bool is_admitted = a->verdict == SUCCESSOR_ADMITTED;
     if (m == NULL || m->state != MESSAGE_DEAD || m->is_damaged) {
-        blob_put(a->successor.publish.body);
+        blob_put(is_admitted ? a->successor.publish.body : NULL);
         retry_later(a->b, a->lq);
         return;
     }
     a->b->pager.in_window.later_bytes += message_cost_bytes(m);
-    successor_publish(a->b, m, &a->successor);
+    if (is_admitted)
+        successor_publish(a->b, m, &a->successor);
+    else
+        drop_unroutable(a->b, m);
     a->cursor->pause_ms = 0;
 }
 
-/* Forwards at most one message. */
+/* Forwards or deletes at most one message. */
 static void
 forward_next(struct broker *b, struct leader_queue *lq, struct forward_cursor *c)
 {
@@ -404,8 +433,8 @@ forward_next(struct broker *b, struct leader_queue *lq, struct forward_cursor *c
         f->pass = PASS_NONE;
         c->has_read_error = false;
     }
-    if (a.verdict == SUCCESSOR_ADMITTED)
-        publish(&a);
+    if (leaves(&a))
+        pass_on(&a);
     else if (must_wait(&a))
         back_off(&a);
     else if (c == &f->main && f->pass == PASS_BACKLOG)

@@ -8,7 +8,9 @@
  *   leader's list, come from an earlier leader or have waited leave in the order of their ids.
  * - A dead letter waits if one of its destinations is full. Only those with the same destinations
  *   wait behind it.
- * - A dead letter without a destination is skipped. A rare pass tries it again.
+ * - A message that has expired or overflowed is deleted if its route leads nowhere
+ *   (broker/publish/successor.h).
+ * - Any other dead letter without a destination is skipped. A rare pass tries it again.
  *   That also applies if a destination is behind a throttled filter.
  *
  * Leader only, core thread only. */

@@ -195,7 +195,7 @@ store_discard_reason(struct broker *b, struct queue *q, const struct uuid *id, s
 {
     struct message_outcome outcome;
     if (!outcomes_next(&(struct outcome_walk){.queue = q}, &outcome) ||
-        outcome.removal != REMOVED_DISCARDED)
+        (outcome.removal != REMOVED_DISCARDED && outcome.removal != REMOVED_EXHAUSTED))
         return;
     if (outcomes_amend(q, id, OUTCOME_TEXT_ERROR, text) && !outcome.is_volatile)
         batch_add(b, leader_queue_use(q),

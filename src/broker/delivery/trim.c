@@ -12,6 +12,7 @@
 #include "broker/delivery/forward.h"
 #include "broker/delivery/throttle.h"
 #include "queue/message/capacity.h"
+#include "queue/message/earlier_ttl.h"
 #include "queue/message/keys.h"
 
 /* A change of the queue is examined after this time, so that a busy queue needs few passes. */
@@ -239,8 +240,8 @@ static void
 expire_front(struct pass *p, struct backlog_segment *g)
 {
     uint64_t at_ms = pager_front_end_ms(p->q, g);
-    uint64_t all_ms = min_u64(queue_ttl_end_ms(p->q, g->last_ready_ms),
-                              queue_own_ttl_end_ms(p->q, g->max_ttl_end_ms));
+    uint64_t all_ms =
+        min_u64(earlier_ttl_last_end_ms(p->q, g), queue_own_ttl_end_ms(p->q, g->max_ttl_end_ms));
     if (at_ms > p->now_ms) {
         repeat_at(p, at_ms);
     } else if (queue_forwards(p->q) || g->stream.kind != BACKLOG_WAITING || all_ms > p->now_ms ||
@@ -397,7 +398,7 @@ drop_surplus(struct pass *p, bool is_complete)
             return p->next_ms <= p->now_ms + CHECK_MS ? bytes : 0;
         struct message *m = first_ready(p, g);
         if (m == NULL && g != NULL && may_drop_segment(p, g, ready)) {
-            (void)pager_drop_segments(p->b, p->lq, &(uint64_t){g->id}, 1, REMOVED_DISCARDED);
+            (void)pager_drop_segments(p->b, p->lq, &(uint64_t){g->id}, 1, REMOVED_OVERFLOWED);
             dispatch_soon(p->b, p->lq);
             repeat_at(p, p->now_ms);
             return bytes;
@@ -492,12 +493,13 @@ trim_is_offering(const struct broker *b, const struct leader_queue *lq)
 bool
 trim_spares(const struct message *m, uint64_t now_ms)
 {
-    if (m->queue->settings[SETTING_MESSAGE_TTL_MS] != 0 && message_fields_ttl_ms(&m->fields) != 0)
+    if (queue_ttl_ms(m->queue, message_entered_ms(m)) != 0 &&
+        message_fields_ttl_ms(&m->fields) != 0)
         return false;
     const struct leader_queue *lq = leader_queue_use(m->queue);
-    struct message_clocks clocks = {message_retained_since_ms(m), CLOCK_STOPPED,
-                                    m->fields.ttl_kind == TTL_TOTAL ? message_own_ttl_end_ms(m)
-                                                                    : CLOCK_STOPPED};
+    struct message_clocks clocks = {
+        message_retained_since_ms(m), CLOCK_STOPPED,
+        m->fields.ttl_kind == TTL_TOTAL ? message_own_ttl_end_ms(m) : CLOCK_STOPPED, 0};
     return message_own_deliveries(m) == 0 && queue_deadline_ms(m->queue, false, clocks) > now_ms &&
            (m->order >= lq->trim.offered.order || m->ready_ms > lq->trim.offered.ready_ms);
 }

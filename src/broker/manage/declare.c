@@ -19,12 +19,14 @@
 #include "broker/manage/temporary.h"
 #include "broker/manage/topics.h"
 #include "broker/tenant/authz.h"
+#include "queue/message/waiting.h"
 #include "queue/name_defaults.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 #include "rpc/declaration.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 /* How long a declaration waits to learn whether the owner of an exclusive queue has survived. */
@@ -355,6 +357,10 @@ declare_adapt_import(struct broker *b, const struct queue *q)
     broker_metadata_set_attribute(b, q, METADATA_EXCLUSIVE, slice_of(NULL, 0));
     broker_metadata_set_attribute(b, q, METADATA_CONNECTION, slice_of(NULL, 0));
     broker_metadata_set_attribute(b, q, METADATA_HAD_CONSUMER, slice_of(NULL, 0));
+    char now[24];
+    (void)snprintf(now, sizeof now, "%" PRIu64, b->clock.time_ms);
+    broker_metadata_set_attribute(b, q, METADATA_IMPORTED_MS,
+                                  slice_from_text(queue_forwards(q) ? now : ""));
     /* Without its policy's dead-letter exchange, the queue would delete messages. */
     if (metadata_has(metadata_slice(q->metadata), METADATA_POLICY_NAME) ||
         metadata_has(metadata_slice(q->metadata), METADATA_OPERATOR_POLICY_NAME))
@@ -378,11 +384,14 @@ undeclare(struct broker *b, struct api_request *r)
     if (q->topic != NULL && topics_has_archive_policy(q))
         return FAILURE_IN_USE;
     count(b, q, r);
-    if ((r->flags & API_IF_EMPTY) &&
-        q->counts.messages + queue_lag(b->state, q) > q->counts.in_flight)
+    uint64_t messages = q->counts.messages + queue_lag(b->state, q);
+    if ((r->flags & API_IF_EMPTY) && messages > q->counts.in_flight)
         return FAILURE_NOT_EMPTY;
     if ((r->flags & API_IF_UNUSED) && r->consumer_count > 0)
         return FAILURE_HAS_CONSUMERS;
+    /* RabbitMQ refuses both conditions for a quorum queue, so they never delete its messages. */
+    if ((r->flags & (API_IF_EMPTY | API_IF_UNUSED)) && messages > 0 && waiting_has_quorum_order(q))
+        return FAILURE_NOT_EMPTY;
     return api_code_of(broker_delete_queue(b, api_queue_name(r), &batch));
 }
 

@@ -254,6 +254,12 @@ loses_subscription(const struct state *s,
                                                 : subscription_level(s, &search->before, sub));
 }
 
+static void
+mark_revoked(struct broker *b, const struct queue *q)
+{
+    broker_metadata_set_attribute(b, q, METADATA_HAS_REVOKED_ROUTE, slice_from_text("true"));
+}
+
 /* Returns false if the turn has ended first. */
 static bool
 search_subscriptions(struct broker *b, struct grants_search *search, const struct topic *t)
@@ -267,8 +273,10 @@ search_subscriptions(struct broker *b, struct grants_search *search, const struc
         bool removes = is_lost && search->removes && !is_being_moved(sub);
         if (removes || (is_lost && search->lists_rest))
             add_route(search, "subscription", sub->topic, subscription_queue_name(sub), removes);
-        if (removes)
+        if (removes) {
+            mark_revoked(b, sub->topic);
             broker_unbind(b, sub);
+        }
         work_charge(b, removes ? WORK_DECISION_STEPS : WORK_VISIT_STEPS);
         if (next != NULL && !work_may_continue(b)) {
             memcpy(search->next_destination, next->fields.queue.data, next->fields.queue.size + 1);
@@ -335,6 +343,8 @@ remove_target(struct broker *b, const struct queue *q)
     (void)broker_metadata_store(b, q, slice_of(map.data, map.size));
     if (q->topic == NULL)
         (void)!broker_set_settings(b, slice_from_text(q->name), &set, &batch);
+    else
+        mark_revoked(b, q);
     grants_record_target(b, q);
     batch_unpin(b);
     policies_apply(b, q);

@@ -2,6 +2,8 @@
 #include "broker/manage/policies.h"
 
 #include "base/text/plural.h"
+#include "base/text/split.h"
+#include "base/text/text.h"
 #include "broker/admin/deletion_warning.h"
 #include "broker/backlog/wakeups.h"
 #include "broker/core/audit.h"
@@ -9,18 +11,86 @@
 #include "broker/core/internal.h"
 #include "broker/core/lifetime.h"
 #include "broker/delivery/forward.h"
+#include "broker/delivery/trim.h"
 #include "broker/manage/declare.h"
 #include "broker/manage/expiry_step.h"
 #include "broker/manage/policy_match.h"
 #include "broker/tenant/change_rate.h"
+#include "queue/message/drops.h"
+#include "queue/message/earlier_ttl.h"
+#include "queue/metadata.h"
 #include "queue/name_defaults.h"
+#include "rpc/declaration.h"
+#include "rpc/policy_keys.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #define RETRY_MS         1000 /* The wait for memory. */
 #define ENDANGERED_BYTES (64u << 10)
 #define WARNED_NAMES     3
+
+/* --- The policy behind a drop --- */
+
+/* Returns the name of the policy from which q has the value of this key, which may be empty. */
+static struct slice
+source_of(const struct queue *q, const char *key)
+{
+    const struct slice map = metadata_slice(q->metadata);
+    const struct slice attribute =
+        slice_from_text(declaration_attribute_name(policy_key_find(key)->argument));
+    const struct slice user = metadata_attribute(map, METADATA_POLICY_NAME);
+    const struct slice limiter = metadata_attribute(map, METADATA_OPERATOR_POLICY_NAME);
+    struct slice value, declared;
+    if (!metadata_find(map, METADATA_ATTRIBUTE, attribute, &value) ||
+        (declaration_find(map, METADATA_ATTRIBUTE, attribute, &declared) &&
+         slice_equal(value, declared)) ||
+        policies_replacing_setting(q, attribute) != NULL)
+        return slice_of(NULL, 0);
+    const struct stored_policy *p =
+        policy_find(q->state, POLICY_OF_OPERATOR, virtual_host_of(q->name), limiter);
+    if (p != NULL)
+        policy_parse(q->state, p);
+    bool is_limited = p != NULL && json_tree_has(&p->definition, key) &&
+                      slice_equal_text(value, json_tree_get(&p->definition, key)->text);
+    return is_limited || user.size == 0 ? limiter : user;
+}
+
+const char *
+policies_replacing_setting(const struct queue *q, struct slice attribute)
+{
+    uint64_t values[SETTING_COUNT];
+    enum setting_id id;
+    if (!declaration_affects_messages(attribute, &id) || id == SETTING_COUNT ||
+        id == SETTING_DELETE_UNUSED_SECS)
+        return NULL;
+    memcpy(values, q->settings, sizeof values);
+    declare_apply_defaults(metadata_slice(q->metadata), false, values);
+    return values[id] != q->settings[id] ? setting_info(id)->name : NULL;
+}
+
+struct slice
+policies_name_dropping(const struct queue *q, struct drops drops)
+{
+    static const struct {
+        enum drop_rule rule;
+        const char *key;
+    } keys[] = {
+        {DROP_MESSAGE_TTL, "message-ttl"},         {DROP_MAX_LENGTH, "max-length"},
+        {DROP_MAX_LENGTH, "max-length-bytes"},     {DROP_MAX_DELIVERIES, "delivery-limit"},
+        {DROP_DEAD_ROUTE, "dead-letter-exchange"},
+    };
+    struct slice name = metadata_attribute(metadata_slice(q->metadata), METADATA_DROPPED_BY);
+    uint64_t noted_ms;
+    if (decimal_parse(split_next(&name, ' '), UINT64_MAX, &noted_ms) && drops.last_ms <= noted_ms)
+        return name;
+    name = slice_of(NULL, 0);
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0] && name.size == 0; i++)
+        if (drops.rules >> keys[i].rule & 1)
+            name = source_of(q, keys[i].key);
+    return name;
+}
 
 /* --- One object --- */
 
@@ -30,6 +100,51 @@ get_defaults(const struct broker *b, const struct queue *q, struct blob *map, ui
     memcpy(ret_values, b->queue_settings, sizeof b->queue_settings);
     name_defaults_apply(slice_from_text(q->name), ret_values);
     declare_apply_defaults(metadata_slice(map), q->topic != NULL, ret_values);
+}
+
+/* Returns true if q rejects publishes by an operator's choice. The length limit of a policy implies
+ * drop-head, which must not replace that choice unless the policy names it. */
+static bool
+keeps_rejecting(const struct queue *q, struct slice map)
+{
+    const struct slice old = metadata_slice(q->metadata);
+    return q->settings[SETTING_ON_OVERFLOW] == ON_OVERFLOW_REJECT &&
+           !metadata_has(map, DECLARATION_OVERFLOW) &&
+           (metadata_has(old, METADATA_KEEPS_REJECTING) ||
+            (trim_has_length_limit(q) && !metadata_has(old, DECLARATION_OVERFLOW)));
+}
+
+/* Notes the policy behind q's recent drops, because the change may remove or replace it. */
+static void
+note_dropping_policy(const struct broker *b, const struct queue *q, struct bytes *map)
+{
+    const struct drops drops = drops_current(q, b->clock.time_ms);
+    struct bytes text = {0};
+    bytes_printf(&text, "%" PRIu64 " ", drops.last_ms);
+    bytes_put_slice(&text, policies_name_dropping(q, drops));
+    metadata_edit(map,
+                  &(struct metadata_entry){METADATA_ATTRIBUTE, slice_from_text(METADATA_DROPPED_BY),
+                                           slice_of(text.data, text.size)},
+                  drops.count == 0);
+    bytes_fini(&text);
+}
+
+/* Adds what q must remember of its current values to the planned metadata. Returns false if that
+ * does not fit. */
+static bool
+remember_past(const struct broker *b, const struct queue *q, struct policy_effect *effect)
+{
+    const uint64_t ttl_ms = effect->settings[SETTING_MESSAGE_TTL_MS];
+    struct bytes map = {0};
+    bytes_put_slice(&map, blob_slice(effect->metadata));
+    if (ttl_ms != q->settings[SETTING_MESSAGE_TTL_MS])
+        earlier_ttl_add(q, ttl_ms, b->clock.time_ms, &map);
+    note_dropping_policy(b, q, &map);
+    blob_put(effect->metadata);
+    const struct slice result = slice_of(map.data, map.size);
+    effect->metadata = metadata_is_valid(result) ? blob_copy(result) : NULL;
+    bytes_fini(&map);
+    return effect->metadata != NULL;
 }
 
 /* A setting follows only if its default changes, so an operator's value survives other changes. */
@@ -56,6 +171,10 @@ plan(struct broker *b,
     for (enum setting_id id = 0; id < SETTING_COUNT; id++)
         if (ret->settings[id] == before[id])
             ret->settings[id] = q->settings[id];
+    if (keeps_rejecting(q, blob_slice(ret->metadata)))
+        ret->settings[SETTING_ON_OVERFLOW] = ON_OVERFLOW_REJECT;
+    if (!remember_past(b, q, ret))
+        return false;
     ret->warning = deletion_warning(q, ret->settings, ret->metadata);
     return true;
 }
@@ -212,8 +331,8 @@ policies_have_space(const struct state *s, const struct record_policy *f)
 enum failure
 policies_set(struct broker *b, const struct record_policy *f)
 {
-    enum failure code =
-        change_rate_admit(b, NULL, f->name.size + f->pattern.size + f->definition.size);
+    enum failure code = change_rate_admit(
+        b, NULL, f->name.size + f->pattern.size + f->details.size + f->definition.size);
     if (code != FAILURE_NONE)
         return code;
     (void)change_apply(b, &(struct record){.type = RECORD_POLICY_SET, .policy = *f});
@@ -226,7 +345,8 @@ static const char *
 warning_for(struct broker *b, const struct queue *q, struct slice host, struct policy_change change)
 {
     struct policy_effect effect;
-    if (q->topic != NULL || (q->counts.messages == 0 && q->subscription_count == 0))
+    if (q->topic != NULL ||
+        (q->counts.messages == 0 && q->subscription_count == 0 && !queue_forwards(q)))
         return NULL;
     work_charge(b, metadata_slice(q->metadata).size / WORK_STEP_BYTES);
     if (!is_in_host(q, host) ||
@@ -264,4 +384,24 @@ policies_warn(struct broker *b, const struct record_policy *f, struct bytes *out
                      "%sthe host has too many queues to check them all, and they may lose messages",
                      count > 0 ? "; " : "");
     policy_free(now);
+}
+
+bool
+policies_visit_matches(struct broker *b,
+                       const struct record_policy *f,
+                       void (*match_cb)(void *ctx, const struct queue *q),
+                       void *ctx)
+{
+    struct stored_policy *now = f->definition.size > 0 ? policy_new(f) : NULL;
+    const struct stored_policy *p =
+        now != NULL ? now : policy_find(b->state, f->kind, f->host, f->name);
+    const uint64_t end_steps = work_turn_steps(b) + WORK_TURN_STEPS;
+    const struct queue *q = state_queue_from(b->state, slice_from_text(""), false);
+    for (; q != NULL && work_turn_steps(b) < end_steps; q = state_queue_next(q)) {
+        work_charge(b, WORK_VISIT_STEPS);
+        if (is_in_host(q, f->host) && policy_selects(p, q))
+            match_cb(ctx, q);
+    }
+    policy_free(now);
+    return q == NULL;
 }

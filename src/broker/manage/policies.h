@@ -12,6 +12,7 @@
 
 #include "base/text/virtual_host.h"
 #include "broker/core/timer.h"
+#include "queue/message/ledger_fields.h"
 #include "rpc/error.h"
 
 /* A declaration may have to compile and try all patterns of its host. */
@@ -42,6 +43,21 @@ enum failure policies_set(struct broker *b, const struct record_policy *fields) 
 /* Appends a warning if policies_set() with these fields may delete messages. Takes one turn at most,
  * and warns too if that is not enough. */
 void policies_warn(struct broker *b, const struct record_policy *fields, struct bytes *out);
+
+/* Calls match_cb() for each object that the policy with these fields matches, whatever its priority.
+ * Without a definition, that is the stored policy, which must exist. Takes one turn at most, and
+ * returns false if that is not enough. */
+bool policies_visit_matches(struct broker *b,
+                            const struct record_policy *fields,
+                            void (*match_cb)(void *ctx, const struct queue *q),
+                            void *ctx);
+
+/* Returns the static name of the setting with which an operator has replaced the value of this
+ * attribute of q, or NULL. Also works on a follower, as does the next function. */
+const char *policies_replacing_setting(const struct queue *q, struct slice attribute);
+/* Returns the name of the policy that gave q a rule of these drops, even if it no longer applies.
+ * The name borrows from q's metadata, and is empty if there is no such policy. */
+struct slice policies_name_dropping(const struct queue *q, struct drops drops);
 
 /* Returns true while a pass is unfinished. */
 bool policies_are_pending(const struct broker *b);

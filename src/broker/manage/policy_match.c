@@ -110,6 +110,33 @@ policy_may_match(const struct stored_policy *p, const struct queue *q)
     return p != NULL && search(q->state, p, name, &(uint64_t){0}) != PATTERN_DIFFERS;
 }
 
+static enum policy_target
+target_of(struct slice stored_name, struct slice map)
+{
+    bool is_quorum = slice_equal_text(metadata_attribute(map, QUEUE_TYPE_ARGUMENT), "quorum");
+    return name_is_topic(stored_name) ? TARGET_EXCHANGE
+           : is_quorum                ? TARGET_QUORUM
+                                      : TARGET_CLASSIC;
+}
+
+/* The last two kinds of object have deliberately lost the limits that delete messages. */
+static bool
+follows_policies(struct slice map)
+{
+    return metadata_has(map, METADATA_IS_DECLARED) && !metadata_has(map, METADATA_IS_COPY) &&
+           !metadata_has(map, METADATA_STOPS_TTL);
+}
+
+bool
+policy_selects(const struct stored_policy *p, const struct queue *q)
+{
+    const struct slice map = metadata_slice(q->metadata), stored = slice_from_text(q->name);
+    return follows_policies(map) &&
+           search(q->state, p, metadata_original_name(map, stored), &(uint64_t){0}) ==
+               PATTERN_MATCHES &&
+           fits(p, target_of(stored, map));
+}
+
 /* --- Values --- */
 
 /* The data of an absent value is NULL. */
@@ -244,16 +271,11 @@ policy_match(struct state *s,
              struct bytes *ret_map)
 {
     const struct slice map = subject.map;
-    /* The last two kinds of object have deliberately lost the limits that delete messages. */
-    if (!metadata_has(map, METADATA_IS_DECLARED) || metadata_has(map, METADATA_IS_COPY) ||
-        metadata_has(map, METADATA_STOPS_TTL))
+    if (!follows_policies(map))
         return false;
-    bool is_quorum = slice_equal_text(metadata_attribute(map, QUEUE_TYPE_ARGUMENT), "quorum");
     struct match m = {s, virtual_host_split(subject.stored_name).host,
                       metadata_original_name(map, subject.stored_name),
-                      .target = name_is_topic(subject.stored_name) ? TARGET_EXCHANGE
-                                : is_quorum                        ? TARGET_QUORUM
-                                                                   : TARGET_CLASSIC};
+                      .target = target_of(subject.stored_name, map)};
     if (m.host.size > VIRTUAL_HOST_BYTES)
         return false;
     select_policies(&m, change);

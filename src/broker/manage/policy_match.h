@@ -30,4 +30,7 @@ bool policy_match(struct state *s,
 /* Returns false if the pattern of p, which may be NULL, certainly does not match q. */
 bool policy_may_match(const struct stored_policy *p, const struct queue *q);
 
+/* Returns true if p can apply to q, which must be in its host, unless another policy precedes it. */
+bool policy_selects(const struct stored_policy *p, const struct queue *q);
+
 #endif

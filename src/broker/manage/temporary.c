@@ -1,6 +1,7 @@
 /* Names and creates temporary queues and topics, and decides when their lifetimes end. */
 #include "broker/manage/temporary.h"
 
+#include "broker/backlog/delay.h"
 #include "broker/core/audit.h"
 #include "broker/core/changes.h"
 #include "broker/core/internal.h"
@@ -12,6 +13,7 @@
 #include "broker/manage/jms_subscriber.h"
 #include "broker/manage/link_queues.h"
 #include "broker/tenant/authz.h"
+#include "queue/message/waiting.h"
 #include "queue/metadata.h"
 #include "queue/topic/topic.h"
 #include "rpc/link_options.h"
@@ -196,6 +198,15 @@ linger(struct broker *b, struct lifetime *lifetime)
     return !lifetime->is_forwarded;
 }
 
+/* As in RabbitMQ, a quorum queue is in use while a get is unacknowledged. RabbitMQ would hold a
+ * delayed message in its exchange, so that must not end with the queue either. */
+static bool
+is_held(struct broker *b, const struct leader_queue *lq)
+{
+    return (lq->queue->counts.in_flight > 0 && waiting_has_quorum_order(lq->queue)) ||
+           delays_count(b, lq) > 0;
+}
+
 /* The consumers that await a reattach are counted, so these lifetimes need not wait for it. */
 static uint64_t
 unused_left_ms(struct broker *b, const struct leader_queue *lq)
@@ -203,12 +214,16 @@ unused_left_ms(struct broker *b, const struct leader_queue *lq)
     uint64_t expires_ms;
     if (consumers_count(lq) > 0)
         return NEVER;
-    if (lq->queue->topic != NULL && lq->queue->topic->subscription_count > 0)
+    /* The end of an exchange would delete the dead letters that wait for a revoked route. */
+    if (lq->queue->topic != NULL &&
+        (lq->queue->topic->subscription_count > 0 || topic_has_revoked_route(lq->queue)))
         return NEVER;
     if (lifetime_has_flag(lq->queue, METADATA_HAD_CONSUMER))
         return 0;
     if (!lifetime_attribute(lq->queue, METADATA_EXPIRES_MS, &expires_ms))
         return NEVER;
+    if (lq->lifetime->was_held || is_held(b, lq))
+        return CHECK_MS;
     uint64_t rest_ms = excess_u64(expires_ms, b->clock.mono_ms - lq->lifetime->used_mono_ms);
     /* A delay queue keeps its messages even while their destination is full or paused. */
     if (rest_ms == 0 &&
@@ -285,8 +300,9 @@ temporary_check(struct broker *b, struct leader_queue *lq)
 {
     (void)subscriber_unbind_orphan(b, lq->queue);
     watch_owner(b, lq);
-    if (queue_is_frozen(lq->queue) || lq->polls.count > 0)
+    if (queue_is_frozen(lq->queue) || lq->polls.count > 0 || lq->lifetime->was_held)
         lifetime_renew(b, lq->lifetime);
+    lq->lifetime->was_held = is_held(b, lq);
     uint64_t wait_ms = left_ms(b, lq);
     if (wait_ms == NEVER || (wait_ms == 0 && temporary_delete_if_ended(b, lq)))
         return;

@@ -15,6 +15,7 @@
 #include "queue/events.h"
 #include "queue/forward_fields.h"
 #include "queue/message/origin.h"
+#include "queue/metadata.h"
 #include "queue/snapshot/digest.h"
 #include "rpc/declaration.h"
 
@@ -48,6 +49,7 @@ struct survey {
     bool is_unattended;   /* See successor.is_unattended. */
     bool is_oversized;    /* True if the message would not fit in a destination that was empty. */
     bool may_match_later; /* True if a filter that was not evaluated may select the message. */
+    bool may_drop;        /* True if the original is deleted if its route leads nowhere. */
 };
 
 static struct slice
@@ -83,8 +85,10 @@ excludes_cb(void *ctx, const struct queue *q)
     struct survey *v = ctx;
     if (queue_forwards(q) && forwarding_has_left(v->forwarding, name_of(q)))
         return true;
-    if (v->needs_declared && !metadata_has(metadata_slice(q->metadata), METADATA_IS_DECLARED))
+    if (v->needs_declared && !metadata_has(metadata_slice(q->metadata), METADATA_IS_DECLARED)) {
+        v->may_drop = false;
         return true;
+    }
     v->route += digest_mix(0, q->number);
     add_destination(v, q);
     struct queue_size alone = {.memory_bytes = v->publish->body->size + MESSAGE_COST_BYTES,
@@ -103,8 +107,12 @@ add_subscriptions(struct survey *v, const struct leader_queue *to)
     for (uint32_t i = 0; i < t->reader_count; i++) {
         const struct subscription *sub = t->readers[i];
         const struct queue *q = subscription_destination(v->b->state, sub);
-        if (q != NULL && subscription_is_selected(t, i, to->fanout.matches))
+        if (!subscription_is_selected(t, i, to->fanout.matches))
+            continue;
+        if (q != NULL)
             add_destination(v, q);
+        else if (sub->fields.options.fallback.size > 0) /* That queue may only be full. */
+            v->may_drop = false;
     }
 }
 
@@ -176,6 +184,23 @@ names_moved_queue(const struct broker *b, const struct successor *s)
     return failed != NULL && failed->fence.phase == FENCE_MOVED;
 }
 
+/* Returns true if the route that was just walked may lack a part that went with an access key. */
+static bool
+is_revoked(const struct broker *b, const struct successor *s)
+{
+    const struct queue *to = s->to->queue;
+    if (s->is_by_names || to->topic == NULL)
+        return false;
+    return topic_is_exchange(to) ? route_has_revoked_part(b) : topic_has_revoked_route(to);
+}
+
+/* Returns the verdict for a route that is a cycle, matches no binding or names nothing that exists. */
+static enum successor_verdict
+lead_nowhere(const struct survey *v)
+{
+    return v->may_drop ? SUCCESSOR_DROPPED : SUCCESSOR_UNROUTABLE;
+}
+
 static enum successor_verdict
 admit(struct broker *b, struct successor *s, struct survey *v)
 {
@@ -196,9 +221,11 @@ admit(struct broker *b, struct successor *s, struct survey *v)
         return SUCCESSOR_FULL;
     if (v->may_match_later)
         return SUCCESSOR_PAUSED;
-    if (r.result == SEND_UNROUTABLE || v->is_oversized || r.code == FAILURE_ROUTE_SIZE ||
-        r.code == FAILURE_FILTER_WORK || r.code == FAILURE_REQUEST_SIZE ||
-        failure_is_oversized(r.code) || failure_is_late_delay(r.code) || names_moved_queue(b, s))
+    if (r.result == SEND_UNROUTABLE)
+        return is_revoked(b, s) ? SUCCESSOR_UNROUTABLE : lead_nowhere(v);
+    if (v->is_oversized || r.code == FAILURE_ROUTE_SIZE || r.code == FAILURE_FILTER_WORK ||
+        r.code == FAILURE_REQUEST_SIZE || failure_is_oversized(r.code) ||
+        failure_is_late_delay(r.code) || names_moved_queue(b, s))
         return SUCCESSOR_UNROUTABLE;
     return r.result == SEND_OVERFLOWED ? SUCCESSOR_FULL : SUCCESSOR_WAITS;
 }
@@ -214,7 +241,7 @@ find_target(struct broker *b,
     char name[STORED_NAME_BYTES + 1];
     const struct queue *to =
         is_by_names ? q : state_queue_by_name(b->state, forward_target_name(target, name));
-    if (to == NULL || to->fence.phase == FENCE_MOVED)
+    if (to == NULL)
         return false;
     struct slice creator = metadata_attribute(metadata_slice(q->metadata), METADATA_ROUTE_CREATOR);
     struct tenant *tenant = creator.size == 0 ? NULL : tenant_find(b->state, creator);
@@ -246,6 +273,15 @@ needs_declared(const struct queue *q, const struct forward_target *target)
     return forward_target_is_by_key(target) &&
            !declaration_find(metadata_slice(q->metadata), METADATA_ATTRIBUTE,
                              slice_from_text(METADATA_FORWARD_EXCHANGE), &declared);
+}
+
+static bool
+may_drop(const struct message *m)
+{
+    const struct slice map = metadata_slice(m->queue->metadata);
+    return (m->dead_reason == DEAD_EXPIRED || m->dead_reason == DEAD_MAX_LENGTH) &&
+           !forward_is_at_least_once(map) &&
+           m->fields.received_ms > metadata_number(map, METADATA_IMPORTED_MS);
 }
 
 bool
@@ -284,10 +320,15 @@ successor_admit(struct broker *b,
                             m->fields.account,
                             &forwarding,
                             .needs_declared = needs_declared(q, &target),
-                            .origin = q};
+                            .origin = q,
+                            .may_drop = may_drop(m)};
     if (!target.has_key)
         target.key = forwarding_routing_key(&forwarding);
-    if (target.key.size > ORIGINAL_NAME_BYTES || !find_target(b, q, &target, is_by_names, ret))
+    if (target.key.size > ORIGINAL_NAME_BYTES)
+        return SUCCESSOR_UNROUTABLE;
+    if (!find_target(b, q, &target, is_by_names, ret))
+        return lead_nowhere(&survey);
+    if (ret->to->queue->fence.phase == FENCE_MOVED)
         return SUCCESSOR_UNROUTABLE;
     if (queue_is_frozen(ret->to->queue) ||
         (is_repeated &&
@@ -296,9 +337,10 @@ successor_admit(struct broker *b,
     work_charge(b, 2 * WORK_DECISION_STEPS + forwarding_cost_bytes(&forwarding) / WORK_STEP_BYTES +
                        4 * (uint64_t)m->fields.attributes_size);
     enum status status = forwarding_build(&forwarding, target.exchange, target.key, &ret->publish);
-    enum successor_verdict verdict = status == ST_OK      ? admit(b, ret, &survey)
-                                     : status == ST_NOMEM ? SUCCESSOR_WAITS
-                                                          : SUCCESSOR_UNROUTABLE;
+    enum successor_verdict verdict = status == ST_OK         ? admit(b, ret, &survey)
+                                     : status == ST_NOMEM    ? SUCCESSOR_WAITS
+                                     : status == ST_CONFLICT ? lead_nowhere(&survey)
+                                                             : SUCCESSOR_UNROUTABLE;
     if (verdict == SUCCESSOR_ADMITTED && is_held_cb(ctx, ret->route))
         verdict = SUCCESSOR_FULL;
     uint64_t bodies = is_by_names ? route_latest(b)->copies : 1;

@@ -19,7 +19,8 @@ enum successor_verdict {
     SUCCESSOR_FULL,       /* A destination has no space, or earlier dead letters wait for it. */
     SUCCESSOR_WAITS,      /* A destination is moving, or the tenant or node is at a limit. */
     SUCCESSOR_PAUSED,     /* A destination is behind a throttled filter. */
-    SUCCESSOR_UNROUTABLE, /* The message has no destination that can ever accept it. */
+    SUCCESSOR_UNROUTABLE, /* No destination can ever accept the message, but it must stay. */
+    SUCCESSOR_DROPPED,    /* The message has expired or overflowed, and its route leads nowhere. */
     SUCCESSOR_NONE,       /* The message is corrupt, or an operator has dead-lettered it. */
 };
 

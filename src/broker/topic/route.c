@@ -284,6 +284,17 @@ route_latest(const struct broker *b)
     return &b->router->latest;
 }
 
+bool
+route_has_revoked_part(const struct broker *b)
+{
+    const struct bytes *topics = &b->router->topics;
+    const struct route_destination *visited = (const void *)topics->data;
+    for (size_t i = 0; i < topics->size / sizeof *visited; i++)
+        if (topic_has_revoked_route(visited[i].queue))
+            return true;
+    return false;
+}
+
 struct queue *
 route_queue(const struct broker *b, uint32_t i)
 {

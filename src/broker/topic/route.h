@@ -83,6 +83,8 @@ route_publish_names(struct broker *b, const struct tenant *tenant, struct publis
 struct admission_result route_result(const struct broker *b);
 /* Returns the latest route. */
 const struct route *route_latest(const struct broker *b);
+/* Returns true if topic_has_revoked_route() is true for a topic that route_check() has just visited. */
+bool route_has_revoked_part(const struct broker *b);
 /* Sets `failed` of the latest route to NULL. An admission that ends before its walk leaves it so. */
 void route_clear_failed(struct broker *b);
 /* Returns destination i, also if its queue gets no copy. */

@@ -68,10 +68,10 @@ put_ignored(struct api_request *r, const struct amqp091_method *m)
     char names[IGNORED_BYTES + 1] = "";
     struct amqp091_field field;
     for (struct slice rest = m->arguments; amqp091_table_next(&rest, &field);)
-        if (!slice_equal_text(field.name, METADATA_ALTERNATE) &&
-            !slice_equal_text(field.name, METADATA_DELAYED_TYPE))
+        if (!declaration_knows_argument(field.name, true))
             identity_add_name(names, sizeof names, field.name);
     declaration_put_ignored(r, names);
+    amqp091_put_ignored_values(r, m->arguments, true);
 }
 
 static void

@@ -5,6 +5,7 @@
 #include "base/text/text.h"
 #include "encoding/amqp091_table.h"
 #include "protocol/amqp091/consumer.h"
+#include "protocol/content/content.h"
 #include "rpc/declaration.h"
 
 #include <stdio.h>
@@ -140,6 +141,22 @@ argument_of(const struct amqp091_field *field)
     return (struct argument){type, field->number, field->data};
 }
 
+void
+amqp091_put_ignored_values(struct api_request *r, struct slice arguments, bool is_exchange)
+{
+    struct bytes table = {0}, json = {0};
+    struct amqp091_field field;
+    for (struct slice rest = arguments; amqp091_table_next(&rest, &field); arguments = rest)
+        if (!declaration_knows_argument(field.name, is_exchange))
+            bytes_put(&table, arguments.data, arguments.size - rest.size);
+    if (table.size > 0 && table.size <= IGNORED_VALUES_BYTES) {
+        content_put_table(&json, slice_of(table.data, table.size));
+        (void)declaration_put_ignored_values(r, slice_of(json.data, json.size));
+    }
+    bytes_fini(&table);
+    bytes_fini(&json);
+}
+
 static void
 declare(struct amqp091_channel *ch, const struct amqp091_method *m)
 {
@@ -156,6 +173,7 @@ declare(struct amqp091_channel *ch, const struct amqp091_method *m)
         if (a->options->may_create)
             r->flags |= API_MAY_CREATE;
         error = declaration_put_queue(r, &d);
+        amqp091_put_ignored_values(r, m->arguments, false);
     }
     if (error.name != NULL) {
         rpc_free(&r->rpc);

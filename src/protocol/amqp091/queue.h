@@ -19,4 +19,8 @@ void amqp091_refuse_declaration(struct amqp091_channel *ch,
  * queue or exchange. */
 void amqp091_log_ignored(struct amqp091_channel *ch, const struct api_request *r);
 
+/* Adds the values of the unknown arguments in a field table to the declaration r, for the management
+ * API. Adds none if they are too large, because they have no effect. */
+void amqp091_put_ignored_values(struct api_request *r, struct slice arguments, bool is_exchange);
+
 #endif

@@ -127,8 +127,10 @@ forwarding_build(struct forwarding *f,
     if (f->was_moved)
         old.trail_count = 0;
     /* An ordinary topic cannot leave out a queue, so a cycle through one ends here. */
-    if (amqp091_put_death(&headers, &old, &death, &f->trail) &&
-        !is_on_trail(&f->trail, 1, f->queue)) {
+    bool has_death = amqp091_put_death(&headers, &old, &death, &f->trail);
+    if (has_death && is_on_trail(&f->trail, 1, f->queue)) {
+        status = ST_CONFLICT;
+    } else if (has_death) {
         struct amqp091_block address = {exchange,
                                         key,
                                         .is_forwarded = true,

@@ -36,8 +36,8 @@ bool forwarding_is_repeated(const struct forwarding *f);
 /* Returns the content_cost_bytes() of forwarding_build(). */
 uint64_t forwarding_cost_bytes(const struct forwarding *f);
 /* Fills the zeroed *ret with the new message. `exchange` and `key` have at most 255 bytes. The
- * caller owns ret->body, also on failure. Returns ST_NOMEM, or ST_RANGE if the message has
- * completed a cycle, is too large or would lose attributes. */
+ * caller owns ret->body, also on failure. Returns ST_NOMEM, ST_CONFLICT if the message has
+ * completed a cycle, or ST_RANGE if it is too large or would lose attributes. */
 enum status forwarding_build(struct forwarding *f,
                              struct slice exchange,
                              struct slice key,

@@ -83,6 +83,7 @@ struct backlog_counts {
 struct backlog_head {
     uint32_t number;     /* The other fields are valid while the segment has this message. */
     uint64_t waiting_ms; /* Its message_waiting_since_ms(), or 0 if no message was read. */
+    uint64_t entered_ms; /* Its message_entered_ms(). */
     uint64_t ttl_end_ms; /* Its message_own_ttl_end_ms(), capped by retention when forwarding. */
 };
 

@@ -12,6 +12,7 @@
 #include "queue/import.h"
 #include "queue/jobs/job_index.h"
 #include "queue/key_table.h"
+#include "queue/message/drops.h"
 #include "queue/message/keys.h"
 #include "queue/message/ledger.h"
 #include "queue/message/move.h"
@@ -708,6 +709,8 @@ backlog_drop(struct state *s, struct queue *q, struct slice ids, enum removal_re
         struct segment_update update = {.old = backlog_find(q, get_u64(ids.data + at))};
         assert(update.old != NULL && "the record drops an unknown segment");
         count_dropped(&change, update.old, reason);
+        if (!backlog_is_stats(update.old))
+            drops_count_segment(s, q, update.old, reason);
         install(s, q, &update);
     }
     ledger_add(s, q, &change);

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "queue/backlog/backlog_internal.h"
+#include "queue/message/drops.h"
 #include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
 #include "queue/message/outcomes.h"
@@ -122,7 +123,8 @@ lifetime_of(const struct job_entry *job)
 {
     return job->has_lifetime
                ? job->lifetime[0]
-               : (struct job_lifetime){{uuid7_ms(&job->id), job->ready_ms, CLOCK_STOPPED}, 0, 0};
+               : (struct job_lifetime){
+                     {uuid7_ms(&job->id), job->ready_ms, CLOCK_STOPPED, uuid7_ms(&job->id)}, 0, 0};
 }
 
 bool
@@ -282,7 +284,8 @@ job_index_page_out(struct state *s,
         .attempts = min_u64(message_own_deliveries(m), ATTEMPTS_MASK) & ATTEMPTS_MASK,
         .ready_ms = m->ready_ms & READY_MASK,
         .has_lifetime = lifetime.ttl_ms != 0 || m->history_bytes != 0 ||
-                        lifetime.clocks.retained_ms != uuid7_ms(&m->id),
+                        lifetime.clocks.retained_ms != uuid7_ms(&m->id) ||
+                        lifetime.clocks.entered_ms != uuid7_ms(&m->id),
         .has_handle = counts.with_handle != 0,
         .was_delivered = counts.delivered != 0,
         .stored_bytes = counts.stored_bytes & BYTES_MASK,
@@ -363,6 +366,8 @@ job_index_delete(struct state *s, struct queue *q, struct slice deletions, uint6
             uint8_t removal = removal_of(q, job, d.removal, now_ms);
             change.removed[outcome_ledger_reason(removal)] = 1;
             ledger_add(s, q, &change);
+            if (job_index_is_expired(q, job, now_ms))
+                drops_count_job(s, q, lifetime_of(job).clocks);
             outcomes_add_paged(q, &job->id, removal, job->attempts, d.text);
             backlog_delete_message(s, q, job->segment, job->number, &counts);
         } else {
@@ -433,6 +438,7 @@ digest_job(const struct queue *q, const struct job_entry *job)
     h = digest_mix(digest_mix(digest_mix(h, pack_time(job)), pack_sizes(job)), job->number);
     const struct message_clocks clocks = lifetime_of(job).clocks;
     h = digest_mix(digest_mix(h, clocks.waiting_ms), clocks.ttl_end_ms);
+    h = digest_mix(h, clocks.entered_ms);
     h = digest_mix(digest_mix(h, clocks.retained_ms),
                    (uint64_t)lifetime_of(job).history_bytes << 32 | lifetime_of(job).ttl_ms);
     return digest_mix_bytes(h, slice_of(job->hash, JOB_HASH_BYTES));
@@ -453,6 +459,7 @@ snapshot_job_put(struct bytes *out, const struct queue *q, const struct job_entr
         bytes_put_u64(out, job->lifetime[0].clocks.retained_ms);
         bytes_put_u64(out, job->lifetime[0].clocks.waiting_ms);
         bytes_put_u64(out, job->lifetime[0].clocks.ttl_end_ms);
+        bytes_put_u64(out, job->lifetime[0].clocks.entered_ms);
         bytes_put_u32(out, job->lifetime[0].ttl_ms);
         bytes_put_u32(out, job->lifetime[0].history_bytes);
     }
@@ -484,6 +491,7 @@ snapshot_job_get(struct state *s, struct reader *r, uint64_t *digest)
         lifetime.clocks.retained_ms = read_u64(r);
         lifetime.clocks.waiting_ms = read_u64(r);
         lifetime.clocks.ttl_end_ms = read_u64(r);
+        lifetime.clocks.entered_ms = read_u64(r);
         lifetime.ttl_ms = read_u32(r);
         lifetime.history_bytes = read_u32(r);
     }

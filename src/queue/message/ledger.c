@@ -3,6 +3,7 @@
 #include "queue/message/ledger.h"
 
 #include "queue/events.h"
+#include "queue/message/drops.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/undo_records.h"
 
@@ -16,6 +17,9 @@ removal_reason_name(enum removal_reason reason)
         [REMOVED_EXPIRED] = "expired",
         [REMOVED_EXPIRED_UNDELIVERED] = "expired_undelivered",
         [REMOVED_DISCARDED] = "discarded",
+        [REMOVED_EXHAUSTED] = "exhausted",
+        [REMOVED_OVERFLOWED] = "overflowed",
+        [REMOVED_UNROUTABLE] = "unroutable",
         [REMOVED_MERGED] = "merged",
         [REMOVED_LOST] = "lost",
         [REMOVED_ACKED] = "acked",
@@ -44,7 +48,8 @@ ledger_is_balanced(const struct queue *q)
 struct record_ledger
 ledger_take_volatile(struct queue *q)
 {
-    struct record_ledger fields = {.is_imported = 0};
+    struct record_ledger fields = {.drops = q->volatile_drops};
+    q->volatile_drops = (struct drops){0};
     memcpy(fields.removed, q->volatile_ledger.removed, sizeof fields.removed);
     memset(q->volatile_ledger.removed, 0, sizeof fields.removed);
     q->volatile_ledger.entered -= ledger_sum(fields.removed);
@@ -68,6 +73,7 @@ ledger_apply(struct state *s, struct queue *q, const struct record_ledger *field
     struct ledger change = {.entered = ledger_sum(fields->removed)};
     memcpy(change.removed, fields->removed, sizeof change.removed);
     ledger_add(s, q, &change);
+    drops_add(s, q, fields->drops);
     if (fields->is_imported)
         events_settle_expired(s, q, 0);
 }

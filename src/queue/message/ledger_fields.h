@@ -12,10 +12,12 @@ enum removal_reason {
     /* It expired before the queue delivered it. Callers and records say REMOVED_EXPIRED, and the
      * ledger makes the distinction. */
     REMOVED_EXPIRED_UNDELIVERED,
-    /* It failed, and on-reject, on-exhausted or durability 0 ruled out a dead letter. */
-    REMOVED_DISCARDED,
-    REMOVED_MERGED, /* Another copy of the same message took its place. */
-    REMOVED_LOST,   /* No node had an intact copy, or it had durability 0 in a planned transfer. */
+    REMOVED_DISCARDED, /* It was rejected, and on-reject or durability 0 ruled out a dead letter. */
+    REMOVED_EXHAUSTED, /* It reached the delivery limit, and did not become a dead letter. */
+    REMOVED_OVERFLOWED, /* A length limit dropped it. */
+    REMOVED_UNROUTABLE, /* It expired or overflowed, and its dead-letter route led to no queue. */
+    REMOVED_MERGED,     /* Another copy of the same message took its place. */
+    REMOVED_LOST, /* No node had an intact copy, or it had durability 0 in a planned transfer. */
     /* With the reasons above, the message was neither processed nor passed on. */
     REMOVED_ACKED,
     REMOVED_MOVED, /* It entered another queue. */
@@ -25,6 +27,25 @@ enum removal_reason {
 /* The number of reasons other than acks and moves, which come first. */
 #define REMOVAL_UNPROCESSED_REASONS REMOVED_ACKED
 
+/* The rules of a queue that delete messages which nobody has finished. */
+enum drop_rule {
+    DROP_MESSAGE_TTL,
+    DROP_RETENTION,
+    DROP_DLQ_RETENTION,
+    DROP_MAX_LENGTH,
+    DROP_MAX_DELIVERIES,
+    DROP_DEAD_ROUTE, /* The dead-letter route led to no queue. */
+    DROP_RULES
+};
+
+/* The latest series of such deletions (queue/message/drops.h). All fields are 0 if there is none. */
+struct drops {
+    uint64_t count;
+    uint64_t first_ms;
+    uint64_t last_ms;
+    uint8_t rules; /* A bit for each enum drop_rule. */
+};
+
 struct ledger {
     uint64_t entered;
     uint64_t removed[REMOVAL_REASONS];
@@ -33,6 +54,7 @@ struct ledger {
 /* The fields of LEDGER_ADD, which counts messages that entered and left without log records. */
 struct record_ledger {
     uint64_t removed[REMOVAL_REASONS];
+    struct drops drops;
     /* 1 if the counts precede an import, so that they cause no notification. */
     uint8_t is_imported;
 };

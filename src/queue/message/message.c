@@ -4,6 +4,7 @@
 #include "queue/state.h"
 
 #include "queue/message/dedup.h"
+#include "queue/message/drops.h"
 #include "queue/message/leased.h"
 #include "queue/message/move.h"
 #include "queue/message/origin.h"
@@ -231,6 +232,8 @@ message_remove(struct state *s, struct message *m, enum removal_reason reason)
     position.removal = (uint8_t)reason;
     /* A leader that drops its durability-0 messages has stopped recording outcomes. */
     position.has_outcome = reason != REMOVED_LOST || m->fields.durability > 0;
+    if (reason != REMOVED_ACKED)
+        drops_count_message(s, m, reason);
     message_move(s, m, &position, NULL);
 }
 
@@ -289,6 +292,7 @@ queue_drop_volatile(struct state *s, struct queue *q)
     /* These counts must not reappear if this node leads later, because a planned transfer has
      * already logged them. */
     q->volatile_ledger = (struct ledger){0};
+    q->volatile_drops = (struct drops){0};
 }
 
 void

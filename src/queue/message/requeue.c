@@ -63,6 +63,15 @@ queue_dead_route(const struct queue *q, enum dead_reason reason)
     return (struct dead_route){is_deleted || is_trimmed ? DEAD_IS_DELETED : DEAD_STAYS, NULL};
 }
 
+enum removal_reason
+removal_of_death(enum dead_reason reason)
+{
+    return reason == DEAD_ATTEMPTS     ? REMOVED_EXHAUSTED
+           : reason == DEAD_MAX_LENGTH ? REMOVED_OVERFLOWED
+           : reason == DEAD_EXPIRED    ? REMOVED_EXPIRED
+                                       : REMOVED_DISCARDED;
+}
+
 bool
 message_lacks_dead_space(const struct message *m)
 {
@@ -232,7 +241,7 @@ block_followers(struct state *s, const struct message *m)
 static bool
 has_wait_limit(const struct message *m)
 {
-    return m->queue->settings[SETTING_MESSAGE_TTL_MS] != SETTING_NO_LIMIT ||
+    return queue_ttl_ms(m->queue, message_entered_ms(m)) != SETTING_NO_LIMIT ||
            m->fields.ttl_kind != TTL_TOTAL;
 }
 
@@ -324,7 +333,7 @@ message_dead_letter(struct state *s,
     const struct message *copy = to == NULL ? NULL : queue_message(to, &m->id);
     bool is_dead_already = copy != NULL && copy->delivery.source_queue == q->number;
     if (m->fields.durability == 0 || is_dead_already || is_discarded) {
-        message_remove(s, m, is_dead_already ? REMOVED_MERGED : REMOVED_DISCARDED);
+        message_remove(s, m, is_dead_already ? REMOVED_MERGED : removal_of_death(reason));
         return;
     }
     /* Delays and retries are built from forwarding, so only the destination shows whether a

@@ -12,6 +12,7 @@
 #include "queue/fence.h"
 #include "queue/import.h"
 #include "queue/jobs/schedule.h"
+#include "queue/message/drops.h"
 #include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
 #include "queue/policy.h"
@@ -496,6 +497,7 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
         return ST_OK;
     case RECORD_LEDGER_ADD:
         CODE_WITH(c, ledger_removed_put, ledger_removed_get, record->ledger.removed);
+        CODE_WITH(c, drops_put, drops_get, &record->ledger.drops);
         CODE_U8(c, record->ledger.is_imported);
         return ST_OK;
     case RECORD_PRODUCER_SET:

@@ -103,6 +103,8 @@ digest_queue(const struct queue *q)
     h = digest_mix(h, q->ledger.entered);
     for (unsigned i = 0; i < REMOVAL_REASONS; i++)
         h = digest_mix(h, q->ledger.removed[i]);
+    h = digest_mix(digest_mix(h, q->drops.count), q->drops.rules);
+    h = digest_mix(digest_mix(h, q->drops.first_ms), q->drops.last_ms);
     h = digest_mix(digest_mix(h, q->notified.expired_ms), q->notified.expired_total);
     h = digest_mix(digest_mix(h, q->notified.dead_ms), q->notified.dead_since);
     return digest_mix(digest_mix(h, q->notified.missed_ms), q->notified.missed_since);
@@ -134,6 +136,8 @@ mix_policy(uint64_t h, const struct record_policy *f)
     h = digest_mix(h, (uint64_t)f->has_slash << 48 | (uint64_t)f->kind << 40 |
                           (uint64_t)f->apply_to << 32 | (uint32_t)f->priority);
     h = digest_mix_bytes(digest_mix_bytes(h, f->host), f->name);
+    if (f->details.size > 0)
+        h = digest_mix_bytes(h, f->details);
     return digest_mix_bytes(digest_mix_bytes(h, f->pattern), f->definition);
 }
 

@@ -8,6 +8,7 @@
  * exist, and it must be unique. The state therefore always satisfies its invariants and
  * can be freed at any point. The digest in the trailer and the CRC of each body detect
  * the remaining corruption. */
+#include "queue/message/drops.h"
 #include "queue/policy.h"
 #include "queue/snapshot/snapshot_write.h"
 
@@ -290,6 +291,7 @@ read_queue_body(struct state *s, struct reader *r, struct queue *q)
     queue_store_logins(q, logins);
     q->ledger.entered = read_varint(r);
     ledger_removed_get(r, q->ledger.removed);
+    drops_get(r, &q->drops);
     bool has_pause = reader_left(r) > 0;
     uint8_t is_paused = has_pause ? read_u8(r) : 0;
     struct slice owner = read_slice(r, reader_left(r));

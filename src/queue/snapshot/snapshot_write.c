@@ -24,6 +24,7 @@
 #include "queue/jobs/job_index.h"
 #include "queue/jobs/schedule.h"
 #include "queue/message/dedup.h"
+#include "queue/message/drops.h"
 #include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
 #include "queue/message/outcomes.h"
@@ -267,6 +268,7 @@ write_queue(struct snapshot *snapshot, const struct queue *q)
     bytes_put_slice(b, blob_slice(q->logins));
     bytes_put_varint(b, q->ledger.entered);
     ledger_removed_put(b, q->ledger.removed);
+    drops_put(b, &q->drops);
     if (q->is_paused || q->tenant->queue == 0)
         bytes_put_u8(b, q->is_paused);
     bytes_put_text(b, q->tenant->id);

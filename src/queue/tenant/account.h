@@ -64,10 +64,10 @@ enum account_counter {
 #define ACCOUNT_REPLICATED_COUNTERS ACCOUNT_SELECTORS
 
 /* The limit on the statistics and usage rows that a queue has in memory (broker/admin/stats.h). */
-#define QUEUE_STATS_BYTES (4u << 10)
+#define QUEUE_STATS_BYTES 3840u
 
-/* The memory that is charged for each object, including the leader's state for it. */
-#define QUEUE_COST_BYTES           ((8u << 10) + QUEUE_STATS_BYTES)
+/* The memory that is charged for each object, including the leader's state for it and its statistics. */
+#define QUEUE_COST_BYTES           (12u << 10)
 #define SEGMENT_COST_BYTES         768u
 #define ARCHIVE_SEGMENT_COST_BYTES 256u
 #define SESSION_COST_BYTES         896u

@@ -8,6 +8,7 @@
 #include "queue/import.h"
 #include "queue/message/dedup.h"
 #include "queue/message/producer.h"
+#include "queue/metadata.h"
 #include "queue/metadata_fields.h"
 #include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_write.h"
@@ -499,4 +500,10 @@ digest_topic(uint64_t h, const struct topic *t)
     for (uint32_t i = t->first; i < t->count; i++)
         snapshot_segment_put(&all, &t->segments[i]);
     return digest_mix_and_free(h, &all);
+}
+
+bool
+topic_has_revoked_route(const struct queue *q)
+{
+    return metadata_has(metadata_slice(q->metadata), METADATA_HAS_REVOKED_ROUTE);
 }

@@ -97,6 +97,8 @@ const struct archive_segment *topic_segment_at(const struct topic *t, uint64_t p
 /* Returns the start of the first segment with a message accepted at or after from_ms,
  * or t->end if there is none. A from_ms of 0 yields the start of the archive. */
 struct cursor topic_seek(const struct topic *t, uint64_t from_ms);
+/* Returns true if the topic q has METADATA_HAS_REVOKED_ROUTE. */
+bool topic_has_revoked_route(const struct queue *q);
 /* Returns a cursor for the first archived message with at least this sequence number, or t->end if
  * there is none. The cursor's position is the start of the message's segment, so its reader must
  * skip the records with lower sequence numbers. */

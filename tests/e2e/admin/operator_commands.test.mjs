@@ -285,6 +285,7 @@ test("queue set changes every setting, and reports the range of an invalid value
     "dedup-scope": "key",
     "exhaust-on": "delivery",
     "max-priority": "quorum",
+    "expect-drops": "yes",
   };
   const shown = await admin.ask({ cmd: "getcfg" }); // getcfg shows only the base protocol's settings.
   const explained = (await done("queue", "explain", "demo")).settings;

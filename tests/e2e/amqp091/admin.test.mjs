@@ -460,7 +460,7 @@ test("the default exchange of a policy needs no permission, and leads only to de
   assert.deepEqual(["plain", "shop~orders"].map(lengthOf), [0, 0]);
   ok("key", "delete", "app", "--unbind", "--yes");
   assert.equal(ctl("queue", "show", "mine").user_policy, "back");
-  assert.match(ok("policy", "delete", "back"), /is deleted\n$/);
+  assert.match(ok("policy", "delete", "back"), /is deleted\nwarning: in mine, the dead-letter exchange is removed/);
   assert.equal(ctl("queue", "show", "mine").dead_letter, 2);
   for (const name of ["mine", "work"]) ok("queue", "delete", name, "--yes");
 });

@@ -13,6 +13,8 @@ const channel = async (vhost, key = cluster.info.access_key) =>
 async function ask(request, fields, api = admin, headers = {}) {
   const [method, path] = request.split(" ");
   const body = typeof fields === "string" ? fields : JSON.stringify(fields);
+  // Node.js sends no length for the body of a DELETE.
+  if (method === "DELETE" && body) headers = { "content-length": Buffer.byteLength(body), ...headers };
   const response = await api.fetch(method, `/api/${path}`, { headers, body });
   return { ...response, json: response.body.length > 0 && JSON.parse(response.body) };
 }
@@ -57,6 +59,55 @@ test("an application can declare again what a script has declared", async () => 
   await ch.assertQueue("plain", { durable: false });
   for (const body of "abc") await publish(ch, "events", "mail.sent", body);
   assert.equal(`${(await get(ch, "mail:high")).content}`, "b");
+});
+
+test("a script reads back what it has declared, also the arguments without effect", async () => {
+  const ignored = { "x-queue-mode": "lazy", "x-own": { list: [1, "é", null], rate: 1.5, on: true } };
+  const args = { ...ignored, "x-queue-type": "quorum", "x-dead-letter-strategy": "at-least-once" };
+  const deep = JSON.parse("[".repeat(26) + "]".repeat(26));
+  const host = { description: 'The "shop"', tags: ["eu", "live"], tracing: true, default_queue_type: "quorum" };
+  await expect([
+    ["PUT vhosts/back", { ...host, tags: "eu, live" }, 201],
+    ["PUT queues/back/script", { durable: true, arguments: args }, 201],
+    ["PUT exchanges/back/script", { arguments: { ...ignored, "x-message-ttl": 1 } }, 201],
+    ["PUT queues/back/large", { arguments: { text: "x".repeat(40000) } }, 400, /at most 32768 bytes/],
+    ["PUT queues/back/deep", { arguments: { deep } }, 400, /8 levels/],
+    ["PUT vhosts/back", { tags: deep }, 400, /8 levels/],
+    ["PUT vhosts/back", { description: "x".repeat(5000) }, 400, /at most 4096 bytes/],
+  ]);
+  const ch = await channel("back");
+  await ch.assertQueue("client", { arguments: args });
+  await ch.assertExchange("client", "direct", { arguments: { ...ignored, "x-message-ttl": 1 } });
+  await ch.assertQueue("large", { arguments: { text: "x".repeat(40000) } });
+  for (const name of ["script", "client"]) {
+    assert.deepEqual((await read(`queues/back/${name}`)).arguments, args);
+    assert.deepEqual((await read(`exchanges/back/${name}`)).arguments, { ...ignored, "x-message-ttl": 1 });
+  }
+  cluster.ctl(leader, "vhost", "set", "back");
+  const { description, tags, tracing, default_queue_type, metadata } = await read("vhosts/back");
+  assert.deepEqual({ description, tags, tracing, default_queue_type }, host);
+  assert.equal(metadata.description, host.description);
+  await expect([["PUT vhosts/back", {}, 204]]);
+  assert.deepEqual((await read("vhosts/back")).tags, []);
+  assert.deepEqual(await read("queues/back/missing/bindings"), []);
+  assert.equal((await read(`nodes/holdfast@node${leader}`)).os_pid, `${cluster.pids()[leader - 1]}`);
+});
+
+test("a deletion with an empty host or an unmet condition keeps the messages", async () => {
+  const ch = await channel("/");
+  await ch.assertQueue("kept");
+  await ch.assertQueue("kept-quorum", { arguments: { "x-queue-type": "quorum" } });
+  for (const queue of ["kept", "kept-quorum"]) await publish(ch, "", queue, "order");
+  await expect([
+    ["DELETE queues//kept", undefined, 404, /empty vhost/],
+    ["DELETE queues//kept/contents", undefined, 404, /empty vhost/],
+    ["DELETE queues/%2F/kept", { "if-empty": true }, 400],
+    ["DELETE queues/%2F/kept-quorum?if-unused=true", undefined, 400],
+  ]);
+  await get(ch, "kept-quorum", { noAck: false });
+  await expect([["DELETE queues/%2F/kept-quorum?if-empty=true", undefined, 400]]);
+  assert.equal(`${(await get(ch, "kept")).content}`, "order");
+  await expect([["DELETE queues/%2F/kept", { "if-empty": true }, 204]]);
 });
 
 test("a binding is deleted by its location or its properties_key", async () => {

@@ -83,7 +83,7 @@ add_other_setting(const char *name)
                 "stats-frequency-secs=3600 stats-retention-period-yrs=1 usage-frequency-secs=86400 "
                 "usage-retention-period-yrs=1 max-tasks=500 max-write-queue-bytes=8388608 "
                 "message-timeout-secs=60 log-level=error wait-secs=1 content-dedup=yes "
-                "notification-interval-secs=60 consumer-timeout-secs=0 "
+                "expect-drops=yes notification-interval-secs=60 consumer-timeout-secs=0 "
                 "max-messages-memory=1073741824"));
 }
 
@@ -195,6 +195,8 @@ add_queue_arguments(void)
         if (below(is_default ? 8 : 2) != 0)
             add("x-dead-letter-routing-key=%s",
                 is_default ? or_dedicated_dlq(some_destination("")) : some_route());
+        if (below(4) == 0)
+            add("x-dead-letter-strategy=%s", one_of("at-least-once at-least-once at-most-once"));
     }
     if (chance(TIMES_TO_LIVE, 50))
         add("x-message-ttl=%u", ttl_ms());
@@ -457,7 +459,7 @@ change_subscription(void)
 /* --- Policies --- */
 
 #define PUT_KEY(...)     (size += (size_t)snprintf(text + size, DEFINITION_BYTES - size, __VA_ARGS__))
-#define DEFINITION_BYTES 320
+#define DEFINITION_BYTES 360
 
 /* Writes some members of a definition, each followed by a comma. Returns their size. */
 static size_t
@@ -470,6 +472,8 @@ put_policy_keys(char text[DEFINITION_BYTES], bool is_operator)
     if (!is_operator && chance(FORWARDING, is_default ? 70 : 30))
         PUT_KEY("\"dead-letter-routing-key\":\"%s\",",
                 is_default ? some_destination("") : some_route());
+    if (!is_operator && chance(FORWARDING, 10))
+        PUT_KEY("\"dead-letter-strategy\":\"at-least-once\",");
     if (!is_operator && chance(EXCHANGES, 40))
         PUT_KEY("\"alternate-exchange\":\"%s\",", one_of("x1 x2"));
     if (chance(TIMES_TO_LIVE, 40))

@@ -184,6 +184,9 @@ change_settings(struct object *o, const struct line *l)
         o->settings[EXHAUST_ON] = has_limit ? ON_DELIVERY : OTHER_WORD;
     }
     o->ttl_set_ms = line_has(l, "message-ttl-ms") ? model.now_ms : o->ttl_set_ms;
+    o->earlier_ttl_count = line_has(l, "message-ttl-ms") ? 0 : o->earlier_ttl_count;
+    if (line_has(l, "on-overflow"))
+        o->keeps_rejecting = o->settings[ON_OVERFLOW] != DROP_HEAD;
     o->has_changed_dedup_scope |= line_is(l, "queue set") && line_has(l, "dedup-scope");
     o->operator_ms = 0;
     o->has_used_keys |= (line_has(l, "key-mode") && strstr(l->text, "key-mode=none") == NULL) ||
@@ -434,6 +437,7 @@ keep_forwarded(struct object *q)
 {
     q->settings[MESSAGE_TTL] = q->settings[X_EXPIRES] = UNLIMITED;
     q->settings[ON_OVERFLOW] = SETTING_TABLE[ON_OVERFLOW].standard;
+    q->earlier_ttl_count = 0;
     q->stops_ttl = true;
 }
 
@@ -446,13 +450,16 @@ definitions_unbind_key(const struct observation *step)
     const struct key *k = key_named(model.line->words[2]);
     EACH_IN (b, model.bindings)
         if (b->creator == k && (step == NULL || (strcmp(b->from->name, step->queue) == 0 &&
-                                                 strcmp(b->to->name, step->unbound) == 0)))
+                                                 strcmp(b->to->name, step->unbound) == 0))) {
+            b->from->has_lost_route = true;
             remove_binding(b);
+        }
     EACH_OBJECT (o)
         if ((o->exchange != NULL || o->dead_letter_queue != NULL) && o->target_creator == k &&
             (step == NULL || (strcmp(o->name, step->queue) == 0 && step->unbound[0] == '\0'))) {
             if (o->exchange != NULL && !script_is_topic(o->name))
                 keep_forwarded(o);
+            o->has_lost_route = true;
             o->exchange = o->dead_letter_queue = NULL;
             o->declared.has[KEY_EXCHANGE] = o->declared.has[KEY_ALTERNATE] = false;
             o->operator_ms = 0;

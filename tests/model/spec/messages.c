@@ -70,7 +70,7 @@ ttl_end_of(const struct copy *c)
 {
     bool is_stopped = c->is_expiration_stopped || c->queue->stops_ttl;
     uint64_t expiration_ms = is_stopped ? UNLIMITED : c->content.expiration_ms;
-    uint64_t wait_ms = MIN_OF(c->queue->settings[MESSAGE_TTL], expiration_ms);
+    uint64_t wait_ms = MIN_OF(policies_ttl_of(c), expiration_ms);
     return c->state == DEAD ? UNLIMITED : MIN_OF(own_ttl_end_of(c), c->due_ms + wait_ms);
 }
 
@@ -103,6 +103,7 @@ void
 restart(struct copy *c, uint64_t due_ms)
 {
     set_due_time(c, MAX_OF(due_ms, model.now_ms));
+    c->entered_ms = c->due_ms;
     c->ttl_end_ms = c->due_ms + c->content.ttl_ms;
     c->is_expiration_stopped = false;
     c->content.died_in = c->attempts_min = c->attempts_max = c->losses = c->retries = 0;
@@ -116,7 +117,7 @@ start_clocks(struct copy *c)
     if (c->cause == MOVED) {
         restart(c, c->due_ms);
     } else if (c->cause == DEAD_LETTERED) {
-        c->due_ms = now_ms;
+        c->due_ms = c->entered_ms = now_ms;
         c->content.died_in = 0;
         c->ttl_end_ms = UNLIMITED;
         c->is_expiration_stopped = c->is_operator_work = true;
@@ -124,6 +125,7 @@ start_clocks(struct copy *c)
         if (c->delay_ms == NEVER || (c->cause == COPIED && c->delay_ms < queue_delay_ms))
             c->delay_ms = queue_delay_ms;
         set_due_time(c, now_ms + c->delay_ms);
+        c->entered_ms = now_ms;
         c->retention_from_ms = c->is_direct ? now_ms : c->due_ms;
         c->ttl_end_ms = now_ms + c->content.ttl_ms;
     }
@@ -258,6 +260,7 @@ see_reschedule(struct copy *c, const struct observation *o)
     REQUIRE((c->marks & TO_RESCHEDULE) || c->queue->tasks[DO_PROMOTE].is_running, "Faithful",
             "message %u of %s was rescheduled without a reason", SERIAL(c), c->queue->name);
     set_due_time(c, delay_ms > 0 ? model.line_ms + delay_ms : model.now_ms);
+    c->entered_ms = MIN_OF(c->entered_ms, c->due_ms);
     if (!c->is_expiration_stopped) /* No limit starts after the due time. */
         c->ttl_end_ms = MIN_OF(c->ttl_end_ms, c->due_ms + c->content.ttl_ms);
     c->is_operator_work = !line_is(model.line, "job reschedule");
@@ -565,7 +568,7 @@ see_return(struct copy *c, const struct observation *o)
     uint64_t min_ms = model.now_ms, max_ms = min_ms + back_off_ms(c, c->attempts_max, true, true);
     forget_overtaken_delay(c, o);
     /* The observation shows whether the command or something else has returned a doubtful message. */
-    if (MIN_OF(settings[MESSAGE_TTL], c->content.expiration_ms) < UNLIMITED &&
+    if (MIN_OF(policies_ttl_of(c), c->content.expiration_ms) < UNLIMITED &&
         (is_ended_by_operator(c) ||
          (line_is(model.line, "consumer end") && o->expires_ms > latest_of(c, expiry_of(c)))))
         set_due_time(c, o->ready_ms);
@@ -656,7 +659,7 @@ check_expiry(struct copy *c, uint64_t end_ms)
     if (c->state == IN_FLIGHT && model.now_ms < MIN_OF(retention_end_of(c), own_ttl_end_of(c)))
         end_delivery(c);
     /* A release gives the attempt back, but does not restart the wait. */
-    if (c->state == WAITING && q->settings[MESSAGE_TTL] == 0 && model.now_ms == c->since_ms &&
+    if (c->state == WAITING && policies_ttl_of(c) == 0 && model.now_ms == c->since_ms &&
         c->attempts_max == 0 && c->due_ms == model.now_ms && c->delivered_ms < c->due_ms &&
         model.now_ms < MIN_OF(retention_end_of(c), own_ttl_end_of(c)))
         check_trim(c, c->since_ms);
@@ -905,6 +908,8 @@ see_departure(struct copy *c, const struct observation *o)
     else if (o->removal == LEFT_DISCARDED)
         is_excused = may_be_discarded(c) ||
                      ((q->exchange == NULL || c->content.is_volatile) && may_be_dropped(c));
+    else if (o->removal == LEFT_UNROUTABLE)
+        is_excused = is_unroutable_drop(c, false);
     else if (o->removal == LEFT_MERGED)
         is_excused = has_twin(q, c, NULL) || has_twin(target_of(c, TO_REDRIVE), c, NULL) ||
                      has_twin(target_of(c, TO_MOVE), c, NULL) ||

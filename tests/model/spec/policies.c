@@ -6,10 +6,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-static const char *const KEYS[ARGUMENT_KEYS] = {
-    "dead-letter-exchange", "dead-letter-routing-key", "alternate-exchange", "overflow",
-    "max-length",           "max-length-bytes",        "message-ttl",        "expires",
-    "delivery-limit",       "consumer-timeout"};
+static const char *const KEYS[ARGUMENT_KEYS] = {"dead-letter-exchange",
+                                                "dead-letter-routing-key",
+                                                "alternate-exchange",
+                                                "overflow",
+                                                "dead-letter-strategy",
+                                                "max-length",
+                                                "max-length-bytes",
+                                                "message-ttl",
+                                                "expires",
+                                                "delivery-limit",
+                                                "consumer-timeout"};
 
 static void
 set_value(struct arguments *a, enum argument_key key, const char *text)
@@ -59,7 +66,7 @@ matches(const struct policy *p, const struct object *o)
     if (script_is_topic(o->name))
         return !p->is_operator &&
                (!strcmp(p->apply_to, "all") || !strcmp(p->apply_to, "exchanges"));
-    return (o->is_quorum || !p->values.has[KEY_DELIVERIES]) &&
+    return (o->is_quorum || !(p->values.has[KEY_DELIVERIES] || p->values.has[KEY_STRATEGY])) &&
            (!strcmp(p->apply_to, "all") || !strcmp(p->apply_to, "queues") ||
             !strcmp(p->apply_to, o->is_quorum ? "quorum_queues" : "classic_queues"));
 }
@@ -111,12 +118,50 @@ put_settings(const struct object *q, const struct arguments *a, uint64_t *settin
         a->has[KEY_TIMEOUT] ? MAX_OF((timeout_ms + 999) / 1000, 1) * 1000 : UNLIMITED;
 }
 
+/* A message keeps the time to live that it had when it entered its queue. It gains from a longer one, unless
+ * its queue forwards. */
+uint64_t
+policies_ttl_of(const struct copy *c)
+{
+    const struct object *q = c->queue;
+    for (const struct earlier_ttl *e = q->earlier_ttls; e < q->earlier_ttls + q->earlier_ttl_count;
+         e++)
+        if (c->entered_ms <= e->until_ms)
+            return q->exchange != NULL ? e->ttl_ms : MAX_OF(e->ttl_ms, q->settings[MESSAGE_TTL]);
+    return q->settings[MESSAGE_TTL];
+}
+
+static void
+replace_ttl(struct object *q, uint64_t ttl_ms, bool forwards)
+{
+    const uint64_t old_ms = q->settings[MESSAGE_TTL];
+    REQUIRE(q->earlier_ttl_count < COUNT_OF(q->earlier_ttls), "Script", "it has too many changes");
+    q->earlier_ttls[q->earlier_ttl_count++] = (struct earlier_ttl){model.now_ms, old_ms};
+    if (count_in(q, WAITING) + count_in(q, IN_FLIGHT) + lag_of(q, NULL) == 0)
+        q->earlier_ttl_count = 0;
+    for (unsigned i = 0; i < q->earlier_ttl_count && !forwards; i++)
+        q->earlier_ttls[i].ttl_ms = MAX_OF(q->earlier_ttls[i].ttl_ms, MAX_OF(old_ms, ttl_ms));
+}
+
+/* A length limit that names no overflow leaves an operator's reject-publish as it is. */
+static bool
+keeps_rejecting(const struct object *q, const struct arguments *a)
+{
+    bool has_limit = MIN_OF(q->settings[MAX_LENGTH], q->settings[MAX_LENGTH_BYTES]) < UNLIMITED;
+    return q->settings[ON_OVERFLOW] != DROP_HEAD && !a->has[KEY_OVERFLOW] &&
+           (q->keeps_rejecting || (has_limit && !q->effective.has[KEY_OVERFLOW]));
+}
+
 static void
 change_queue(struct object *q, const struct arguments *a)
 {
     uint64_t before[SETTINGS] = {0}, after[SETTINGS] = {0};
     put_settings(q, &q->effective, before);
     put_settings(q, a, after);
+    if (keeps_rejecting(q, a))
+        after[ON_OVERFLOW] = before[ON_OVERFLOW];
+    if (before[MESSAGE_TTL] != after[MESSAGE_TTL] && after[MESSAGE_TTL] != q->settings[MESSAGE_TTL])
+        replace_ttl(q, after[MESSAGE_TTL], q->exchange != NULL || a->has[KEY_EXCHANGE]);
     for (enum setting id = 0; id < SETTINGS; id++)
         q->settings[id] = before[id] != after[id] ? after[id] : q->settings[id];
     q->ttl_set_ms = model.now_ms;
@@ -175,8 +220,11 @@ policies_migrate(void)
 {
     memset(model.policies, 0, sizeof model.policies);
     model.defaults_to_quorum = false;
-    EACH_OBJECT (o)
+    EACH_OBJECT (o) {
         o->keeps_policy = o->policies[0][0] != '\0' || o->policies[1][0] != '\0';
+        EACH_COPY (c, o)
+            c->has_migrated = o->exchange != NULL;
+    }
 }
 
 uint32_t

@@ -200,6 +200,9 @@ check_forwarding(const struct object *q)
         if (to->exists && (!has_space(to, true) || (may_stop && to->copies != NULL)))
             blocked |= to->bit;
     EACH_COPY (c, q) {
+        REQUIRE(may_stop || !is_unroutable_drop(c, true), "Honest",
+                "%s keeps message %u, although its route leads nowhere", q->name,
+                c->content.m->serial);
         uint32_t queues =
             c->state == DEAD && c->is_forwarded && must_forward(c) ? forward_destinations(c) : 0;
         REQUIRE(queues == 0 || (queues & blocked) ||

@@ -247,6 +247,31 @@ must_forward(const struct copy *c)
 }
 
 bool
+is_unroutable_drop(const struct copy *c, bool is_certain)
+{
+    const struct object *q = c->queue;
+    if (c->state != DEAD || (c->death != DIED_EXPIRED && c->death != DIED_DROPPED) ||
+        q->exchange == NULL || strcmp(q->effective.text[KEY_STRATEGY], "at-least-once") == 0)
+        return false;
+    /* A migration first ends the consumers, and what they return can exceed a length limit. */
+    bool was_displaced = line_is(model.line, "migrate") && c->since_ms >= model.line_ms;
+    if (is_certain ? model.has_migrated : c->has_migrated && !was_displaced)
+        return false;
+    if (!c->is_forwarded) /* It has completed a cycle. */
+        return !is_certain;
+    const struct content successor = successor_of(c);
+    uint32_t visited = 0, queues = destinations(q->exchange, &successor, successor.route, &visited);
+    EACH_OBJECT (o)
+        if ((visited & o->bit) && script_is_topic(o->name) && o->has_lost_route)
+            return false;
+    /* A destination that exists can refuse a message before its route is examined. */
+    if (is_certain &&
+        (q->exchange->name[0] == 't' || (q->exchange->name[0] == '\0' && queues != 0)))
+        return false;
+    return !may_forward(c) && (queues & policies_forbidden(q) & ~cycle_of(c->content.died_in)) == 0;
+}
+
+bool
 may_be_stuck(const struct copy *c)
 {
     if (c->queue->exchange == NULL || !c->is_forwarded || !must_forward(c))
@@ -288,6 +313,7 @@ copy_of_archived(const struct archived *a, struct object *q)
                          .content = a->content,
                          .cause = COPIED,
                          .due_ms = due_ms,
+                         .entered_ms = a->at_ms,
                          .retention_from_ms = due_ms,
                          .ttl_end_ms = a->at_ms + a->content.ttl_ms,
                          .entry = a};

@@ -84,6 +84,7 @@ enum argument_key {
     KEY_ROUTE,
     KEY_ALTERNATE,
     KEY_OVERFLOW,
+    KEY_STRATEGY,
     KEY_LENGTH, /* This and the following keys are limits. */
     KEY_BYTES,
     KEY_TTL,
@@ -166,6 +167,8 @@ struct copy {
     uint64_t due_ms;         /* The end of its delay. */
     uint64_t ready_ms;       /* The later of the due time and the end of a retry delay. */
     uint64_t retention_from_ms, ttl_end_ms;
+    uint64_t entered_ms; /* Its acceptance, or the due time of its last restart. */
+    bool has_migrated;
     bool is_direct; /* It was published to its queue, possibly through the default exchange. */
     bool is_expiration_stopped;
     /* Its priority in its queue, and the bounds of its place among the messages of that priority. */
@@ -246,7 +249,14 @@ struct object {
     struct arguments declared, effective;
     char policies[2][NAME_BYTES]; /* The names of its policy and its operator policy, or empty. */
     bool is_quorum, is_copy;
-    bool keeps_policy;   /* It has migrated, and no policy has taken the place of its own. */
+    /* The values of message-ttl-ms that policies have replaced, each with the time of its end. */
+    struct earlier_ttl {
+        uint64_t until_ms, ttl_ms;
+    } earlier_ttls[64];
+    unsigned earlier_ttl_count;
+    bool keeps_rejecting; /* An operator has given it on-overflow=reject-publish. */
+    bool has_lost_route;  /* It has lost a binding or an alternate exchange with a key. */
+    bool keeps_policy;    /* It has migrated, and no policy has taken the place of its own. */
     bool accepts_expiry; /* The current line or a running task may expose its messages to expiry. */
     unsigned exclusive_to; /* The client with whose connection it ends, or 0. */
     bool has_lost_owner;   /* That connection has ended. */
@@ -454,6 +464,8 @@ void policies_declare(struct object *o, const struct line *l);
 void policies_follow(struct object *o);
 /* Forgets the policies, because the objects have come to a cluster without any. */
 void policies_migrate(void);
+/* Returns the message-ttl-ms of a message. */
+uint64_t policies_ttl_of(const struct copy *c);
 /* Returns the queues that a dead letter of q may not reach, whatever its routing keys are. */
 uint32_t policies_forbidden(const struct object *q);
 
@@ -469,6 +481,8 @@ const struct object *ordinary_holder_of(const struct object *q);
 bool may_forward(const struct copy *c);
 /* Returns true if a dead letter has destinations, and all are certain to accept it when they are empty. */
 bool must_forward(const struct copy *c);
+/* Returns true if the dead letter must be deleted for the lack of a destination, or if it may be. */
+bool is_unroutable_drop(const struct copy *c, bool is_certain);
 /* Returns true if a dead letter may have no destination now, or one that can be full. */
 bool may_be_stuck(const struct copy *c);
 /* Publishes the successor of a dead letter to its queue's dead-letter exchange. */

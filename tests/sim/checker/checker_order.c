@@ -306,7 +306,7 @@ __wrap_pager_drop_segments(struct broker *b,
                            enum removal_reason reason)
 {
     for (uint32_t i = 0; i < count && strcmp(lq->queue->name, DEEP_QUEUE) == 0; i++) {
-        if (reason == REMOVED_DISCARDED)
+        if (reason == REMOVED_OVERFLOWED)
             check_dropped_segment(lq->queue, ids[i], b->clock.time_ms);
         struct message_walk walk = walk_begin(lq->queue, WALK_LIVE);
         for (const struct message *m; (m = walk_next(&walk)) != NULL;)

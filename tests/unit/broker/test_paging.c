@@ -386,6 +386,7 @@ START_TEST(dead_letters_in_a_missing_segment_are_forwarded_soon_after_the_repair
 {
     begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
     declare(routed_queue("work", "", "late"));
+    keep_unroutable("work");
     set_in("work", SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD);
     set_in("work", SETTING_MAX_LENGTH, 1);
     publish_many((struct publication){.queue = "work"}, 60);

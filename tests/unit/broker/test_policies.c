@@ -79,6 +79,7 @@ set_policy(const char *name, struct sample p)
                                     TEXT(""),
                                     TEXT(name),
                                     TEXT(p.pattern != NULL ? p.pattern : "q"),
+                                    TEXT(""),
                                     p.keys != NULL ? object_of(p.keys, text) : TEXT(""),
                                     0};
     ck_assert_uint_eq(policies_set(w.b, &f), 0);
@@ -232,7 +233,7 @@ START_TEST(a_rollback_restores_the_policy_and_its_queues)
 }
 END_TEST
 
-START_TEST(an_expiring_queue_with_only_dead_letters_is_warned_about_when_it_loses_its_exchange)
+START_TEST(a_queue_with_only_dead_letters_is_warned_about_when_it_loses_its_exchange)
 {
     declare_with("q", _i == 1 ? "'x-expires':600000" : "");
     struct blob *declared = blob_get(named("q")->metadata);
@@ -241,7 +242,7 @@ START_TEST(an_expiring_queue_with_only_dead_letters_is_warned_about_when_it_lose
     struct queue holder = *named("q");
     holder.counts.messages = holder.counts.dead = 1;
     ck_assert_ptr_null(deletion_warning(&holder, holder.settings, holder.metadata));
-    ck_assert_int_eq(deletion_warning(&holder, holder.settings, declared) != NULL, _i == 1);
+    ck_assert_ptr_nonnull(deletion_warning(&holder, holder.settings, declared));
     blob_put(declared);
 }
 END_TEST
@@ -259,8 +260,7 @@ suite_policies(void)
     tcase_add_test(tc, a_change_during_a_pass_reaches_the_queues_that_it_has_visited);
     tcase_add_test(tc, a_rollback_restores_the_policy_and_its_queues);
     tcase_add_loop_test(
-        tc, an_expiring_queue_with_only_dead_letters_is_warned_about_when_it_loses_its_exchange, 0,
-        2);
+        tc, a_queue_with_only_dead_letters_is_warned_about_when_it_loses_its_exchange, 0, 2);
     suite_add_tcase(suite, tc);
     return suite;
 }

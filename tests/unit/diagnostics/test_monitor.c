@@ -724,7 +724,7 @@ START_TEST(the_histories_of_an_idle_queue_do_not_grow)
         pass(MINUTE_MS);
     ck_assert_uint_eq(monitor.depths.change_count, 1);
     ck_assert_ptr_null(monitor_next(&monitor, NULL)->rates.minutes);
-    ck_assert_uint_le(sizeof(struct monitored_queue), 848);
+    ck_assert_uint_le(sizeof(struct monitored_queue), 872);
 }
 END_TEST
 

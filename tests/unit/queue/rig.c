@@ -54,6 +54,7 @@ rig_begin(struct rig *rig)
     rig->now_ms += rig_random(rig, 50);
     bytes_clear(&rig->entry);
     entry_begin(&rig->entry, FORMAT_VERSION_CURRENT, rig->now_ms);
+    rig->a->outcomes.entry_ms = rig->now_ms;
     rig->is_entry_open = true;
 }
 
@@ -391,14 +392,10 @@ rig_sample(enum record_type type)
     } else if (type == RECORD_BACKUP_STATUS) {
         record.backup = (struct backup_status){9000, 7000, 5000};
     } else if (type == RECORD_POLICY_SET) {
-        record.policy = (struct record_policy){POLICY_OF_USER,
-                                               APPLY_TO_QUEUES,
-                                               -3,
-                                               slice_from_text("shop"),
-                                               slice_from_text("p"),
-                                               slice_from_text("^a"),
-                                               slice_from_text("{}"),
-                                               0};
+        record.policy = (struct record_policy){
+            POLICY_OF_USER,          APPLY_TO_QUEUES,       -3,
+            slice_from_text("shop"), slice_from_text("p"),  slice_from_text("^a"),
+            slice_from_text(""),     slice_from_text("{}"), 0};
     } else if (type == RECORD_TIME_OFFSET) {
         record.time_offset.ms = 40000;
     } else if (type == RECORD_FORMAT_VERSION) {
@@ -446,7 +443,7 @@ rig_sample(enum record_type type)
         record.usage.columns[USAGE_COLUMNS - 1] = UINT64_MAX;
         record.usage.has_ipv4 = 1;
     } else if (type == RECORD_LEDGER_ADD) {
-        record.ledger = (struct record_ledger){{1, 2, 3}, 1};
+        record.ledger = (struct record_ledger){{1, 2, 3}, {2, 7000, 9000, 1}, 1};
     } else if (type == RECORD_STATS_SEAL) {
         record.stats_segment = 77;
     } else if (type == RECORD_HISTORY_TRIM) {

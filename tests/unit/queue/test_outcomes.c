@@ -288,6 +288,9 @@ START_TEST(a_chunk_with_a_text_outside_it_is_invalid)
     enum { CONSUMER_AT = 8 + 4 + 32 };
     struct uuid id = finish(q, 1);
     struct bytes chunk = {0};
+    struct message_outcome newest;
+    ck_assert(outcomes_next(&(struct outcome_walk){.queue = q}, &newest));
+    rig.a->outcomes.entry_ms = newest.at_ms; /* Only its own entry can amend an outcome. */
     ck_assert(outcomes_amend(q, &id, OUTCOME_TEXT_CONSUMER, slice_from_text("worker")));
     ck_assert(outcomes_export_next(&(struct outcome_walk){.queue = q}, &chunk));
     for (uint16_t distance = 0; distance < 20; distance++) {

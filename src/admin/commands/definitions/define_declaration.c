@@ -1,6 +1,7 @@
 /* Converts JSON to the request that a client's declaration would produce. */
 #include "admin/commands/definitions/define_declaration.h"
 
+#include "base/json/json_depth.h"
 #include "base/text/printable.h"
 #include "base/text/text.h"
 #include "broker/admin/metadata.h"
@@ -289,6 +290,22 @@ check_name(struct item *item, const char *stored, const struct api_request *r)
                      (int)wanted.size, (const char *)wanted.data);
 }
 
+/* An export of RabbitMQ has the unknown arguments among the others. */
+static bool
+read_ignored(struct item *item, struct api_request *r)
+{
+    const struct json_node *arguments =
+        item_at(item, "declaration", item->is_foreign ? "arguments" : "ignored_arguments");
+    if (arguments->type != JSON_OBJECT && arguments->type != JSON_NULL)
+        return item_fail(item, EXIT_USAGE, "the value must be an object");
+    bool is_done = declaration_put_ignored_members(r, arguments) || item->is_foreign ||
+                   item_fail(item, EXIT_USAGE, "the value must have at most %u bytes and %d levels",
+                             IGNORED_VALUES_BYTES, JSON_EMBEDDED_DEPTH);
+    if (is_done)
+        (void)item_at(item, "declaration", NULL);
+    return is_done;
+}
+
 /* Sets in->request, which the caller frees unless it is NULL. */
 static bool
 read_request(struct item *item, const char *stored, struct reading *in)
@@ -298,7 +315,7 @@ read_request(struct item *item, const char *stored, struct reading *in)
     if (in->request == NULL)
         return item_check_code(item, FAILURE_NO_MEMORY);
     return (is_topic ? read_exchange(item, in) : read_queue(item, in)) &&
-           check_name(item, stored, in->request);
+           read_ignored(item, in->request) && check_name(item, stored, in->request);
 }
 
 bool
@@ -312,6 +329,7 @@ item_read_declaration(struct item *item,
                                    "name",
                                    "type",
                                    "arguments",
+                                   "ignored_arguments",
                                    METADATA_DURABLE,
                                    METADATA_AUTO_DELETE,
                                    is_topic ? METADATA_INTERNAL : NULL,

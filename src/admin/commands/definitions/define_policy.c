@@ -180,9 +180,10 @@ read_spelling(struct item *item, const struct stored_policy *old, struct record_
 
 /* RabbitMQ's export names all its hosts, which is no reason to need a permission on them. */
 static bool
-define_host(struct item *item, struct record_policy *f)
+define_host(struct item *item, struct record_policy *f, struct bytes *storage)
 {
-    static const char *const members[] = {"default_queue_type", "name", NULL};
+    static const char *const members[] = {"default_queue_type", "details", "name", NULL};
+    const struct json_node *details = json_tree_get(item->definition, members[1]);
     const char *type = text_of(item, members[0]);
     if (!item_check_members(item, item->definition, members))
         return false;
@@ -197,6 +198,13 @@ define_host(struct item *item, struct record_policy *f)
         return true;
     item_compare(item, NULL, members[0], old != NULL ? old->fields.definition : slice_from_text(""),
                  f->definition);
+    if (details->type == JSON_NULL && old != NULL)
+        bytes_put_slice(storage, old->fields.details);
+    else if (details->type != JSON_NULL && !command_read_details(item->command, details, storage))
+        return false;
+    f->details = slice_of(storage->data, storage->size);
+    item_compare(item, NULL, members[1], old != NULL ? old->fields.details : slice_from_text(""),
+                 f->details);
     return store(item, f, NULL);
 }
 
@@ -206,8 +214,8 @@ define_cb(struct item *item)
     struct record_policy f = {.kind = (uint8_t)kind_of(item->section)};
     struct bytes storage = {0};
     bool is_done =
-        read_identity(item, &f) &&
-        (f.kind == POLICY_OF_HOST ? define_host(item, &f) : define_policy(item, &f, &storage));
+        read_identity(item, &f) && (f.kind == POLICY_OF_HOST ? define_host(item, &f, &storage)
+                                                             : define_policy(item, &f, &storage));
     bytes_fini(&storage);
     return is_done;
 }

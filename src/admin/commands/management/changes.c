@@ -7,6 +7,7 @@
 #include "admin/authz.h"
 #include "admin/commands/binding_json.h"
 #include "admin/commands/management/walk.h"
+#include "base/json/json_depth.h"
 #include "base/log_limit.h"
 #include "base/text/text.h"
 #include "protocol/http/exchange.h"
@@ -97,9 +98,9 @@ submit(struct view *v, struct api_request *r)
 
 /* --- The body --- */
 
-/* Reads a member that is false by default. rabbitmqadmin sends the values as strings. */
-static bool
-read_flag(struct view *v, const char *key)
+/* rabbitmqadmin sends the values as strings. */
+bool
+view_read_flag(struct view *v, const char *key)
 {
     const struct json_node *node = json_tree_get(&v->fields, key);
     if (node->type == JSON_NULL)
@@ -162,6 +163,15 @@ check_argument(struct view *v, struct argument_error error)
         view_fail(v, EXIT_USAGE, "invalid arg '%s': %s", error.name, error.rule);
 }
 
+static void
+put_ignored_values(struct view *v, struct api_request *r, const struct json_node *arguments)
+{
+    if (!declaration_put_ignored_members(r, arguments))
+        view_fail(v, EXIT_USAGE,
+                  "the arguments without effect must have at most %u bytes and %d levels",
+                  IGNORED_VALUES_BYTES, JSON_EMBEDDED_DEPTH);
+}
+
 /* Fails the request and returns true if a path has this name for the default exchange. */
 static bool
 reject_default(struct view *v, struct slice name)
@@ -176,15 +186,17 @@ reject_default(struct view *v, struct slice name)
 void
 view_declare_queue(struct view *v)
 {
-    struct queue_declaration d = {.is_durable = read_flag(v, "durable"),
-                                  .is_auto_delete = read_flag(v, "auto_delete")};
+    struct queue_declaration d = {.is_durable = view_read_flag(v, "durable"),
+                                  .is_auto_delete = view_read_flag(v, "auto_delete")};
     const struct json_node *arguments = read_arguments(v);
     for (uint32_t i = 0; i < arguments->count; i++)
         (void)declaration_add_argument(&d, slice_from_text(arguments->children[i].key),
                                        argument_of(&arguments->children[i]));
     struct api_request *r = new_request(v, API_DECLARE, false);
-    if (r != NULL)
+    if (r != NULL) {
         check_argument(v, declaration_put_queue(r, &d));
+        put_ignored_values(v, r, arguments);
+    }
     submit(v, r);
 }
 
@@ -206,9 +218,9 @@ view_declare_exchange(struct view *v)
 {
     struct exchange_declaration d = {.host = v->host,
                                      .type = slice_from_text(view_read_text(v, "type", "direct")),
-                                     .is_durable = read_flag(v, "durable"),
-                                     .is_auto_delete = read_flag(v, "auto_delete"),
-                                     .is_internal = read_flag(v, "internal")};
+                                     .is_durable = view_read_flag(v, "durable"),
+                                     .is_auto_delete = view_read_flag(v, "auto_delete"),
+                                     .is_internal = view_read_flag(v, "internal")};
     const struct json_node *arguments = read_arguments(v);
     char ignored[IGNORED_BYTES + 1] = "";
     for (uint32_t i = 0; i < arguments->count; i++) {
@@ -230,6 +242,7 @@ view_declare_exchange(struct view *v)
     if (r != NULL) {
         check_argument(v, declaration_put_exchange(r, &d));
         declaration_put_ignored(r, ignored);
+        put_ignored_values(v, r, arguments);
     }
     submit(v, r);
 }
@@ -242,9 +255,11 @@ remove_existing(struct view *v, enum api_operation operation, bool is_exchange)
     if (!view_find(v, v->args[0], is_exchange, &o))
         return;
     struct api_request *r = new_request(v, operation, is_exchange);
-    if (r != NULL && v->if_unused)
+    if (r != NULL &&
+        (v->if_unused || view_read_flag(v, "if-unused") || view_read_flag(v, "if_unused")))
         r->flags |= API_IF_UNUSED;
-    if (r != NULL && v->if_empty && !is_exchange)
+    if (r != NULL && !is_exchange &&
+        (v->if_empty || view_read_flag(v, "if-empty") || view_read_flag(v, "if_empty")))
         r->flags |= API_IF_EMPTY;
     submit(v, r);
 }

@@ -62,6 +62,9 @@ put_node(struct view *v, const struct node_sample *n)
     json_put_raw(&v->w, "partitions", slice_from_text("[]"));
     if (!is_running(v, n) || n->health[HEALTH_MEMORY_BYTES] == 0)
         return;
+    char pid[24]; /* RabbitMQ reports it as a string. */
+    (void)snprintf(pid, sizeof pid, "%" PRIu64, n->health[HEALTH_PID]);
+    json_put_string(&v->w, "os_pid", pid);
     put_known(v, "uptime", n->health[HEALTH_UPTIME_MS]);
     put_known(v, "mem_used", n->health[HEALTH_RESIDENT_BYTES]);
     put_known(v, "mem_limit", memory_pressure_bytes(n->health[HEALTH_MEMORY_BYTES]));

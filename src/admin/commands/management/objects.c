@@ -247,12 +247,16 @@ view_bindings(struct view *v)
     list_bindings(v, (struct binding_ends){0});
 }
 
+/* As in RabbitMQ, a missing destination is no error. Monitors ask for the bindings of each queue that
+ * they have listed, and a temporary one may have ended by then. */
 void
 view_destination_bindings(struct view *v)
 {
     struct binding_ends ends = {0};
-    if (view_find(v, v->args[0], v->is_to_exchange, &ends.destination))
+    if (view_look_up(v, v->args[0], v->is_to_exchange, &ends.destination))
         list_bindings(v, ends);
+    else
+        view_end_list(v);
 }
 
 void

@@ -4,6 +4,7 @@
 
 #include "admin/commands/management/view.h"
 #include "admin/commands/policy.h"
+#include "base/text/split.h"
 #include "base/text/text.h"
 #include "broker/core/work.h"
 
@@ -148,6 +149,44 @@ view_delete_policy(struct view *v)
     change_policy(v, "delete", (const char *[]){NULL}, (const char *[]){NULL});
 }
 
+/* The tags are a list, or a text with commas between them. */
+static void
+put_tags(struct view *v, struct json_writer *w)
+{
+    const struct json_node *tags = json_tree_get(&v->fields, "tags");
+    struct slice rest =
+        slice_from_text(tags->type == JSON_ARRAY ? "" : view_read_text(v, "tags", ""));
+    if (tags->count == 0 && rest.size == 0)
+        return;
+    json_array_begin(w, "tags");
+    for (uint32_t i = 0; i < tags->count; i++)
+        json_put_tree(w, NULL, &tags->children[i]);
+    while (rest.size > 0) {
+        struct slice tag = split_next(&rest, ',');
+        while (slice_skip_prefix(&tag, " "))
+            continue;
+        json_put_text(w, NULL, tag);
+    }
+    json_array_end(w);
+}
+
+/* Writes the members of the body that have no effect, as a C string. */
+static void
+format_details(struct view *v, struct bytes *out)
+{
+    const char *description = view_read_text(v, "description", "");
+    struct json_writer w;
+    json_write_begin(&w, out);
+    json_object_begin(&w, NULL);
+    if (description[0] != '\0')
+        json_put_string(&w, "description", description);
+    put_tags(v, &w);
+    if (view_read_flag(v, "tracing"))
+        json_put_bool(&w, "tracing", true);
+    json_object_end(&w);
+    bytes_put_u8(out, 0);
+}
+
 /* As in RabbitMQ, a request without a type resets it. Some clients write that as "undefined". */
 void
 view_set_host(struct view *v)
@@ -161,8 +200,11 @@ view_set_host(struct view *v)
         view_fail(v, EXIT_REFUSED,
                   "the vhost '%s' exists, and '%s' is another spelling of it: choose another name",
                   created.text, names.host);
-    change(v,
-           (const char *[]){"vhost", "set", "--default-queue-type", type, "--", names.host, NULL});
+    struct bytes details = {0};
+    format_details(v, &details);
+    change(v, (const char *[]){"vhost", "set", "--default-queue-type", type, "--details",
+                               (const char *)details.data, "--", names.host, NULL});
+    bytes_fini(&details);
 }
 
 /* RabbitMQ would delete everything in the host. The clients of other protocols can use its queues

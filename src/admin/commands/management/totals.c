@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "base/version.h"
 #include "broker/core/work.h"
+#include "diagnostics/policies.h"
 
 #include <stdio.h>
 
@@ -256,14 +257,40 @@ host_of(const struct host_row *row)
 }
 
 static void
+put_metadata(struct json_writer *w, const struct json_node *details, bool is_quorum)
+{
+    const struct json_node *tags = json_tree_get(details, "tags");
+    json_put_string(w, "description", json_tree_get(details, "description")->text);
+    json_put_tree(w, "tags",
+                  tags->type == JSON_ARRAY ? tags : &(struct json_node){.type = JSON_ARRAY});
+    json_put_string(w, "default_queue_type", is_quorum ? "quorum" : "classic");
+}
+
+/* RabbitMQ has these members twice, and tools differ in which they read. */
+static void
+put_definition(struct view *v, struct slice host)
+{
+    const struct stored_policy *p =
+        policy_find(v->state, POLICY_OF_HOST, host, slice_from_text(""));
+    bool is_quorum = policy_defaults_to_quorum(v->state, host);
+    struct json_node details = {0};
+    if (p != NULL)
+        policy_parse_details(&p->fields, &details);
+    put_metadata(&v->w, &details, is_quorum);
+    json_object_begin(&v->w, "metadata");
+    put_metadata(&v->w, &details, is_quorum);
+    json_object_end(&v->w);
+    json_put_bool(&v->w, "tracing", json_tree_get(&details, "tracing")->type == JSON_TRUE);
+    json_tree_fini(&details);
+}
+
+static void
 put_row(struct view *v, const struct host_row *row)
 {
     const struct cluster_sample *c = &v->monitor->cluster;
     char name[NODE_NAME_BYTES];
     view_put_host(v, "name", host_of(row));
-    json_put_string(&v->w, "default_queue_type",
-                    policy_defaults_to_quorum(v->state, host_of(row)) ? "quorum" : "classic");
-    json_put_bool(&v->w, "tracing", false);
+    put_definition(v, host_of(row));
     put_counts(&v->w, row->numbers);
     put_counters(&v->w, row->numbers);
     if (!view_may_see_cluster(v))

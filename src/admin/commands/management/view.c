@@ -339,6 +339,9 @@ read_path(struct view *v, const struct route *route, const char *method, struct 
         refuse_path(v, method, path);
         return NULL;
     }
+    /* An unset variable in a script must not select the default host. */
+    if (method != NULL && v->has_host && v->host.size == 0)
+        view_fail(v, EXIT_NOT_FOUND, "the path has an empty vhost: write the default one as %%2F");
     v->is_to_exchange = route->flag == ROUTE_TO_EXCHANGE;
     v->is_of_operator = route->flag == ROUTE_OF_OPERATOR;
     const struct slice host = v->has_host ? decode(v, v->host, false) : slice_of("", 0);
@@ -417,9 +420,9 @@ read_query(struct view *v, struct slice query)
             v->name = value;
         else if (slice_equal_text(key, "use_regex"))
             is_regex = slice_equal_text(value, "true");
-        else if (slice_equal_text(key, "if-unused"))
+        else if (slice_equal_text(key, "if-unused") || slice_equal_text(key, "if_unused"))
             v->if_unused = !slice_equal_text(value, "false");
-        else if (slice_equal_text(key, "if-empty"))
+        else if (slice_equal_text(key, "if-empty") || slice_equal_text(key, "if_empty"))
             v->if_empty = !slice_equal_text(value, "false");
         else if ((slice_equal_text(key, "sort") && value.size > 0 &&
                   !slice_equal_text(value, "name")) ||

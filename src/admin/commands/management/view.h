@@ -133,6 +133,8 @@ void view_put_host(struct view *v, const char *key, struct slice host);
 /* Returns the string in a member of the body, or `absent` if the member is missing or null. Fails the
  * request if it has another type. Defined in changes.c. */
 const char *view_read_text(struct view *v, const char *key, const char *absent);
+/* Works like view_read_text() for a boolean, which is false if it is absent. */
+bool view_read_flag(struct view *v, const char *key);
 /* Finds out whether the host of the path has a queue or exchange that the caller may see. Returns
  * false if it has set is_detached, because the view must run again. Defined in totals.c. */
 bool view_search_host(struct view *v, bool *ret_has_objects) MUST_USE;

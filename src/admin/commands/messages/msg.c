@@ -147,9 +147,9 @@ struct horizon_text
 command_describe_horizon(const struct queue *q)
 {
     const uint64_t *removed = q->ledger.removed;
-    bool may_have_dropped =
-        removed[REMOVED_DELETED] + removed[REMOVED_EXPIRED] + removed[REMOVED_EXPIRED_UNDELIVERED] >
-        0;
+    bool may_have_dropped = removed[REMOVED_DELETED] + removed[REMOVED_EXPIRED] +
+                                removed[REMOVED_EXPIRED_UNDELIVERED] + removed[REMOVED_OVERFLOWED] >
+                            0;
     struct horizon_text horizon;
     (void)snprintf(
         horizon.text, sizeof horizon.text, "the records of finished messages reach back to %.32s%s",

@@ -86,6 +86,22 @@ default_type_of(const struct definitions *file, const struct json_node *entry)
     return default_type_in(&file->root);
 }
 
+static void
+put_details(struct json_writer *w, const struct json_node *host)
+{
+    const struct json_node *metadata = json_tree_get(host, "metadata");
+    const struct json_node *description = json_tree_get(metadata, "description");
+    const struct json_node *tags = json_tree_get(metadata, "tags");
+    if (description->text[0] == '\0' && tags->count == 0)
+        return;
+    json_object_begin(w, "details");
+    if (description->text[0] != '\0')
+        json_put_string(w, "description", description->text);
+    if (tags->count > 0)
+        json_put_tree(w, "tags", tags);
+    json_object_end(w);
+}
+
 /* `entry` is an element of "vhosts", or the export of a single host. */
 static void
 put_host(struct definitions *file,
@@ -105,6 +121,7 @@ put_host(struct definitions *file,
     json_put_string(w, "name", name);
     if (default_type_in(entry) != NULL)
         json_put_string(w, "default_queue_type", default_type_in(entry));
+    put_details(w, entry);
     json_object_end(w);
 }
 

@@ -435,7 +435,7 @@ START_TEST(the_reasons_of_removals_survive_a_failover)
     advance(&w, 100000);
     fail_over(&w);
     const struct ledger expected = {API_ENTRIES + 1,
-                                    {[REMOVED_DISCARDED] = 1,
+                                    {[REMOVED_EXHAUSTED] = 1,
                                      [REMOVED_ACKED] = 2,
                                      [REMOVED_EXPIRED] = 1,
                                      [REMOVED_EXPIRED_UNDELIVERED] = API_ENTRIES - 3}};

@@ -287,7 +287,7 @@ START_TEST(a_task_waits_at_a_length_limit_and_displaces_nothing)
         struct api_receipt_handle handle = receive(&w);
         ck_assert_uint_eq(delete_message(&w, &handle), 0);
     }
-    ck_assert_uint_eq(ledger_removed(world_queue(&w), REMOVED_DISCARDED), 0);
+    ck_assert_uint_eq(ledger_removed(world_queue(&w), REMOVED_OVERFLOWED), 0);
     fixture_end(&w);
 }
 END_TEST
@@ -303,7 +303,7 @@ START_TEST(a_publish_during_a_move_displaces_nothing)
     send_text(&w, "poison", 0);
     send_text(&w, "poison", 0);
     advance(&w, 5, 100);
-    ck_assert_uint_eq(ledger_removed(world_queue(&w), REMOVED_DISCARDED), 0);
+    ck_assert_uint_eq(ledger_removed(world_queue(&w), REMOVED_OVERFLOWED), 0);
     expect(&w, "dlq", TASK_RUNNING, 2);
     fixture_end(&w);
 }
@@ -446,7 +446,7 @@ START_TEST(a_dead_letter_displaces_no_message_of_durability_0)
         dead_letter_next(&w);
     }
     advance(&w, 5, 100);
-    ck_assert_uint_eq(ledger_removed(named(&w, "dlq"), REMOVED_DISCARDED), 0);
+    ck_assert_uint_eq(ledger_removed(named(&w, "dlq"), REMOVED_OVERFLOWED), 0);
     ck_assert_uint_eq(named(&w, "dlq")->counts.durable, 2);
     ck_assert_uint_eq(world_queue(&w)->counts.dead, 1);
     fixture_end(&w);

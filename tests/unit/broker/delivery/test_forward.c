@@ -119,6 +119,7 @@ START_TEST(a_purge_deletes_the_dead_letters_that_remain_after_its_wait)
     set_key("root", "*:publish,consume,manage");
     set_setting(&w, SETTING_MAX_MESSAGES, 10);
     declare(routed_queue("work", "", target == TARGET_MISSING ? "missing" : "demo"));
+    keep_unroutable("work");
     send_to("", "work", 0);
     dead_letter(waiting_first(named("work")), DEAD_MOVED);
     set_in("work", SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD);
@@ -366,6 +367,7 @@ START_TEST(unroutable_dead_letters_block_nothing_and_are_retried_rarely)
 {
     begin(_i == 0 ? 0 : TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
     declare(expiring("delay", "", NULL, 0));
+    keep_unroutable("delay");
     bind_fanout("x", "delay");
     for (uint32_t serial = 0; serial < 40; serial++)
         send_to("x", serial % 2 == 0 ? "later" : "demo", serial / 2);
@@ -489,6 +491,7 @@ START_TEST(two_keys_cannot_evade_their_quotas_by_forwarding)
     tenant_set_key(&w, "sender", QUOTA_BYTES);
     ck_assert_uint_eq(declare_as("app", expiring("a", "", "b", 0)), 0);
     ck_assert_uint_eq(declare_as("app", expiring("b", "", "missing", 0)), 0);
+    keep_unroutable("b");
     for (unsigned i = 0; tenant_send(&w, "sender", "a", 60000, NULL) == 0; i++) {
         ck_assert_uint_lt(i, 55);
         run_for(60, 20);
@@ -573,6 +576,7 @@ START_TEST(a_dead_letter_stays_if_an_ordinary_topic_would_not_store_it)
     spec.settings[SETTING_ARCHIVE_MAX_BYTES] = 0;
     ck_assert_uint_eq(broker_create_topic(w.b, &spec), 0);
     declare(expiring("q", "x", NULL, 0));
+    keep_unroutable("q");
     send_to("", "q", 1);
     run_for(50, 10);
     ck_assert_uint_eq(named("q")->counts.dead, 1);
@@ -937,6 +941,7 @@ START_TEST(a_dead_letter_enters_a_spool_only_if_a_subscription_will_read_it)
     ck_assert_uint_eq(exchange_bind(w.b, &binding), 0);
     pause_binding("topics/x", "demo", true);
     declare(expiring("q", "x", _i == 0 ? "wanted" : "other", 0));
+    keep_unroutable("q");
     send_to("", "q", 1);
     run_for(50, 10);
     ck_assert_uint_eq(named("q")->counts.dead, _i == 0 ? 0 : 1);
@@ -1003,6 +1008,7 @@ START_TEST(a_selector_beyond_its_rate_does_not_count_as_a_destination)
         bind_fanout("x", "demo");
     named(SUBSCRIBER)->tenant->archive_filter_pace_ns = (w.b->clock.mono_ms + 5000) * 1000000;
     declare(expiring("q", "x", NULL, 0));
+    keep_unroutable("q");
     send_to("", "q", 1);
     run_for(50, 10);
     ck_assert_uint_eq(named("q")->counts.dead, _i & 4 ? 0 : 1);

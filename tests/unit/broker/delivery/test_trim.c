@@ -12,6 +12,7 @@
 #include "queue/forward_fields.h"
 #include "queue/message/ledger.h"
 #include "queue/message/outcomes.h"
+#include "tests/unit/broker/support/declare_helpers.h"
 #include "tests/unit/broker/support/paging_helpers.h"
 #include "tests/unit/broker/support/routed_requests.h"
 #include "tests/unit/broker/support/segment_helpers.h"
@@ -32,6 +33,7 @@ enable_forwarding(void)
 {
     broker_metadata_set_attribute(w.b, demo(), METADATA_FORWARD_EXCHANGE,
                                   slice_from_text("missing"));
+    keep_unroutable("demo");
 }
 
 static void
@@ -251,7 +253,7 @@ START_TEST(a_surplus_on_disk_is_dropped_without_reading_it)
     run_for(10, 1);
     set_setting(&w, SETTING_MAX_LENGTH, COUNT);
     run_for(1000, 1);
-    ck_assert_uint_eq(ledger_removed(demo(), REMOVED_DISCARDED), 9 * COUNT);
+    ck_assert_uint_eq(ledger_removed(demo(), REMOVED_OVERFLOWED), 9 * COUNT);
     ck_assert_uint_lt(demo()->totals.paged_in, 2 * COUNT);
     consume_in_order(9 * COUNT, COUNT);
 }
@@ -352,14 +354,6 @@ START_TEST(a_purge_leaves_a_surplus_on_disk_to_be_forwarded)
 }
 END_TEST
 
-static void
-declare(struct api_request *r)
-{
-    ck_assert_uint_eq(declare_execute(w.b, r), 0);
-    rpc_free(&r->rpc);
-    world_commit(&w);
-}
-
 START_TEST(a_purge_on_a_full_disk_deletes_dead_letters_with_and_without_a_destination)
 {
     const unsigned short_count = 3;
@@ -367,6 +361,7 @@ START_TEST(a_purge_on_a_full_disk_deletes_dead_letters_with_and_without_a_destin
     struct binding_spec out = routed_binding("xdead", "target", "target");
     start(_i, SETTING_MESSAGE_TTL_MS, 1000);
     broker_metadata_set_attribute(w.b, demo(), METADATA_FORWARD_EXCHANGE, slice_from_text("xdead"));
+    keep_unroutable("demo");
     declare(routed_exchange("xdead", "direct", NULL));
     declare(routed_queue("target", NULL, NULL));
     declare(routed_exchange("x", "fanout", NULL));
@@ -408,7 +403,7 @@ START_TEST(a_length_limit_counts_only_ready_messages)
     run_for(4000, 100);
     ck_assert_uint_eq(demo()->counts.messages, COUNT + 3);
     run_for(2000, 10);
-    ck_assert_uint_eq(ledger_removed(demo(), REMOVED_DISCARDED), COUNT);
+    ck_assert_uint_eq(ledger_removed(demo(), REMOVED_OVERFLOWED), COUNT);
     consume_in_order(100 + COUNT - 2, 2);
 }
 END_TEST

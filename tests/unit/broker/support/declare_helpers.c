@@ -2,7 +2,9 @@
 #include "tests/unit/broker/support/declare_helpers.h"
 
 #include "broker/admin/operate.h"
+#include "broker/core/changes.h"
 #include "broker/manage/declare.h"
+#include "queue/forward_fields.h"
 #include "tests/unit/broker/support/paging_helpers.h"
 #include "tests/unit/broker/support/routed_requests.h"
 #include "tests/unit/broker/support/tenant_helpers.h"
@@ -46,4 +48,12 @@ set_in(const char *name, enum setting_id id, uint64_t value)
     const struct record_settings_set set = {.count = 1, .items = {{id, value}}};
     uint64_t batch;
     ck_assert_int_eq(broker_set_settings(w.b, slice_from_text(name), &set, &batch), ST_OK);
+}
+
+void
+keep_unroutable(const char *name)
+{
+    broker_metadata_set_attribute(w.b, state_queue_by_name(w.state, slice_from_text(name)),
+                                  METADATA_FORWARD_STRATEGY,
+                                  slice_from_text(FORWARD_AT_LEAST_ONCE));
 }

@@ -17,5 +17,7 @@ struct api_request *
 expiring(const char *name, const char *exchange, const char *key, uint64_t ttl_ms);
 /* Changes one setting of a queue. */
 void set_in(const char *name, enum setting_id id, uint64_t value);
+/* Makes a queue keep the expired and dropped messages whose route leads nowhere. */
+void keep_unroutable(const char *name);
 
 #endif
