@@ -3,6 +3,7 @@
 #include "broker/admin/operate.h"
 #include "broker/manage/declare.h"
 #include "broker/manage/exchanges.h"
+#include "queue/forward_fields.h"
 #include "tests/sim/client/client.h"
 #include "tests/unit/broker/support/routed_requests.h"
 
@@ -32,6 +33,9 @@ delay_queue(const char *name, const char *exchange, uint64_t ttl_ms)
     struct api_request *r = routed_queue(name, exchange, NULL);
     declaration_set(r, SETTING_MESSAGE_TTL_MS, ttl_ms);
     declaration_set(r, SETTING_MAX_LENGTH, 4);
+    /* The balance also counts the messages whose route leads nowhere. */
+    const struct slice strategy = slice_from_text(FORWARD_AT_LEAST_ONCE);
+    declaration_put(r, METADATA_FORWARD_STRATEGY, &strategy);
     return r;
 }
 
