@@ -86,7 +86,7 @@ struct value_text command_time(uint64_t ms);
 /* Formats a UUID. */
 struct value_text command_id(const struct uuid *id);
 
-/* If q is frozen (broker/admin/fence.h), sends an error reply, frees the command and returns
+/* If q is frozen (broker/operator/fence.h), sends an error reply, frees the command and returns
  * true. */
 bool command_refuse_frozen(struct command *command, const struct queue *q) MUST_USE;
 /* Returns a static text that explains the state of a frozen or draining queue. The text continues a

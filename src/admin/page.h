@@ -12,7 +12,7 @@
 
 #include "admin/socket.h"
 #include "base/json/json.h"
-#include "broker/manage/name_walk.h"
+#include "broker/lifecycle/name_walk.h"
 
 #define PAGE_ROWS_MAX 1000
 /* The JSON and the escaped text together must fit in one line. */

@@ -5,7 +5,7 @@
 #include "broker/core/internal.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/roles.h"
-#include "broker/manage/expiry_step.h"
+#include "broker/lifecycle/expiry_step.h"
 #include "queue/message/leased.h"
 #include "queue/message/waiting.h"
 

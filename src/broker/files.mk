@@ -5,27 +5,6 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/check.c \
 	src/broker/gateways.h \
 	src/broker/segments.h \
-	src/broker/admin/bulk.c \
-	src/broker/admin/dead_letter_notes.c src/broker/admin/dead_letter_notes.h \
-	src/broker/admin/deletion_warning.c src/broker/admin/deletion_warning.h \
-	src/broker/admin/fence.c src/broker/admin/fence.h \
-	src/broker/admin/forwarded_tally.c src/broker/admin/forwarded_tally.h \
-	src/broker/admin/import.c src/broker/admin/import.h \
-	src/broker/admin/import_position.c src/broker/admin/import_position.h \
-	src/broker/admin/match.c src/broker/admin/match.h \
-	src/broker/admin/metadata.c src/broker/admin/metadata.h \
-	src/broker/admin/operate.c src/broker/admin/operate.h \
-	src/broker/admin/stats.c src/broker/admin/stats.h \
-	src/broker/admin/stats_query.c src/broker/admin/stats_query.h \
-	src/broker/admin/task.c src/broker/admin/task.h \
-	src/broker/api/api.c src/broker/api/api.h \
-	src/broker/api/api_move.c \
-	src/broker/api/api_queue.c \
-	src/broker/api/api_receive.c \
-	src/broker/api/api_send.c \
-	src/broker/api/api_settle.c \
-	src/broker/api/api_subscription.c \
-	src/broker/api/api_topic.c \
 	src/broker/backlog/backlog_reader.c src/broker/backlog/backlog_reader.h \
 	src/broker/backlog/compaction.c \
 	src/broker/backlog/delay.c src/broker/backlog/delay.h \
@@ -101,24 +80,37 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/jobs/occurrence.c src/broker/jobs/occurrence.h \
 	src/broker/jobs/schedule_message.c src/broker/jobs/schedule_message.h \
 	src/broker/jobs/schedules.c src/broker/jobs/schedules.h \
-	src/broker/manage/access_keys.c src/broker/manage/access_keys.h \
-	src/broker/manage/access_policy.c src/broker/manage/access_policy.h \
-	src/broker/manage/api_authorize.c src/broker/manage/api_authorize.h \
-	src/broker/manage/authz_enforce.c src/broker/manage/authz_enforce.h \
-	src/broker/manage/declare.c src/broker/manage/declare.h \
-	src/broker/manage/exchanges.c src/broker/manage/exchanges.h \
-	src/broker/manage/expiry_step.c src/broker/manage/expiry_step.h \
-	src/broker/manage/grants.c src/broker/manage/grants.h \
-	src/broker/manage/jms_subscriber.c src/broker/manage/jms_subscriber.h \
-	src/broker/manage/link_queues.c src/broker/manage/link_queues.h \
-	src/broker/manage/name_walk.c src/broker/manage/name_walk.h \
-	src/broker/manage/policies.c src/broker/manage/policies.h \
-	src/broker/manage/policy_match.c src/broker/manage/policy_match.h \
-	src/broker/manage/purge.c src/broker/manage/purge.h \
-	src/broker/manage/queue_lifecycle.c src/broker/manage/queue_lifecycle.h \
-	src/broker/manage/rewind.c src/broker/manage/rewind.h \
-	src/broker/manage/temporary.c src/broker/manage/temporary.h \
-	src/broker/manage/topics.c src/broker/manage/topics.h \
+	src/broker/lifecycle/access_keys.c src/broker/lifecycle/access_keys.h \
+	src/broker/lifecycle/access_policy.c src/broker/lifecycle/access_policy.h \
+	src/broker/lifecycle/api_authorize.c src/broker/lifecycle/api_authorize.h \
+	src/broker/lifecycle/authz_enforce.c src/broker/lifecycle/authz_enforce.h \
+	src/broker/lifecycle/declare.c src/broker/lifecycle/declare.h \
+	src/broker/lifecycle/exchanges.c src/broker/lifecycle/exchanges.h \
+	src/broker/lifecycle/expiry_step.c src/broker/lifecycle/expiry_step.h \
+	src/broker/lifecycle/grants.c src/broker/lifecycle/grants.h \
+	src/broker/lifecycle/jms_subscriber.c src/broker/lifecycle/jms_subscriber.h \
+	src/broker/lifecycle/link_queues.c src/broker/lifecycle/link_queues.h \
+	src/broker/lifecycle/name_walk.c src/broker/lifecycle/name_walk.h \
+	src/broker/lifecycle/policies.c src/broker/lifecycle/policies.h \
+	src/broker/lifecycle/policy_match.c src/broker/lifecycle/policy_match.h \
+	src/broker/lifecycle/purge.c src/broker/lifecycle/purge.h \
+	src/broker/lifecycle/queue_lifecycle.c src/broker/lifecycle/queue_lifecycle.h \
+	src/broker/lifecycle/rewind.c src/broker/lifecycle/rewind.h \
+	src/broker/lifecycle/temporary.c src/broker/lifecycle/temporary.h \
+	src/broker/lifecycle/topics.c src/broker/lifecycle/topics.h \
+	src/broker/operator/bulk.c \
+	src/broker/operator/dead_letter_notes.c src/broker/operator/dead_letter_notes.h \
+	src/broker/operator/deletion_warning.c src/broker/operator/deletion_warning.h \
+	src/broker/operator/fence.c src/broker/operator/fence.h \
+	src/broker/operator/forwarded_tally.c src/broker/operator/forwarded_tally.h \
+	src/broker/operator/import.c src/broker/operator/import.h \
+	src/broker/operator/import_position.c src/broker/operator/import_position.h \
+	src/broker/operator/match.c src/broker/operator/match.h \
+	src/broker/operator/metadata.c src/broker/operator/metadata.h \
+	src/broker/operator/operate.c src/broker/operator/operate.h \
+	src/broker/operator/stats.c src/broker/operator/stats.h \
+	src/broker/operator/stats_query.c src/broker/operator/stats_query.h \
+	src/broker/operator/task.c src/broker/operator/task.h \
 	src/broker/publish/admission.c src/broker/publish/admission.h \
 	src/broker/publish/content_dedup.c src/broker/publish/content_dedup.h \
 	src/broker/publish/copy.c src/broker/publish/copy.h \
@@ -127,6 +119,14 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/publish/publish.c src/broker/publish/publish.h \
 	src/broker/publish/rejections.c src/broker/publish/rejections.h \
 	src/broker/publish/successor.c src/broker/publish/successor.h \
+	src/broker/stateless/api.c src/broker/stateless/api.h \
+	src/broker/stateless/api_move.c \
+	src/broker/stateless/api_queue.c \
+	src/broker/stateless/api_receive.c \
+	src/broker/stateless/api_send.c \
+	src/broker/stateless/api_settle.c \
+	src/broker/stateless/api_subscription.c \
+	src/broker/stateless/api_topic.c \
 	src/broker/tenant/access.c src/broker/tenant/access.h \
 	src/broker/tenant/admin_ops.c src/broker/tenant/admin_ops.h \
 	src/broker/tenant/authz.c src/broker/tenant/authz.h \

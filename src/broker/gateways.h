@@ -49,7 +49,7 @@ void broker_reattach(struct broker *b, struct reattach *attach);
 /* Starts or ends the wait for gateways to reattach their clients. During the wait, the
  * broker retains sessions of the previous epoch that would otherwise end without their
  * connection. These are AMQP links and sessions that never received a message. The broker also
- * retains temporary queues during the wait (broker/manage/temporary.h). */
+ * retains temporary queues during the wait (broker/lifecycle/temporary.h). */
 void broker_await_gateways(struct broker *b, bool is_awaiting);
 /* Moves all committed but unsent output to `out`, even if output is paused. Call it
  * just before this node stops leading, and pass the deliveries for this node's clients

@@ -4,7 +4,7 @@
 #define HF_DIAGNOSTICS_BROWSE_H
 
 #include "base/json/json.h"
-#include "broker/admin/operate.h"
+#include "broker/operator/operate.h"
 #include "diagnostics/sample.h"
 
 #define SEARCH_COUNT_MAX   100

@@ -5,11 +5,11 @@
 
 #include "base/mem.h"
 #include "base/minmax.h"
-#include "broker/admin/operate.h"
 #include "broker/delivery/forwarded.h"
 #include "broker/delivery/roles.h"
 #include "broker/delivery/selective.h"
 #include "broker/delivery/session.h"
+#include "broker/operator/operate.h"
 #include "diagnostics/declared.h"
 #include "diagnostics/sample.h"
 #include "queue/message/leased.h"

@@ -4,7 +4,7 @@
 #include "base/json/json_depth.h"
 #include "base/text/printable.h"
 #include "base/text/virtual_host.h"
-#include "broker/manage/policies.h"
+#include "broker/lifecycle/policies.h"
 #include "rpc/declaration.h"
 #include "rpc/policy_keys.h"
 

@@ -11,7 +11,7 @@
 #include "broker/delivery/session.h"
 #include "broker/delivery/trim.h"
 #include "broker/jobs/schedules.h"
-#include "broker/manage/policies.h"
+#include "broker/lifecycle/policies.h"
 #include "broker/publish/rejections.h"
 #include "diagnostics/consumers.h"
 #include "diagnostics/groups.h"

@@ -3,9 +3,9 @@
 #include "diagnostics/report.h"
 
 #include "base/mem.h"
-#include "broker/admin/forwarded_tally.h"
-#include "broker/admin/operate.h"
 #include "broker/core/work.h"
+#include "broker/operator/forwarded_tally.h"
+#include "broker/operator/operate.h"
 #include "broker/publish/rejections.h"
 #include "diagnostics/consumers.h"
 #include "diagnostics/declared.h"

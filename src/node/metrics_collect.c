@@ -2,10 +2,10 @@
 #include "metrics/metrics.h"
 
 #include "base/mem.h"
-#include "broker/admin/stats.h"
 #include "broker/backlog/pager_status.h"
 #include "broker/core/memory.h"
 #include "broker/core/work.h"
+#include "broker/operator/stats.h"
 #include "broker/tenant/disk_space.h"
 #include "node/bootstrap.h"
 #include "node/members.h"

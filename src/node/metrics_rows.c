@@ -2,11 +2,11 @@
 #include "node/metrics_rows.h"
 
 #include "base/mem.h"
-#include "broker/admin/stats.h"
 #include "broker/backlog/pager_status.h"
 #include "broker/core/memory.h"
 #include "broker/core/work.h"
 #include "broker/delivery/forward.h"
+#include "broker/operator/stats.h"
 #include "queue/backlog/backlog.h"
 #include "queue/message/dedup.h"
 #include "queue/message/ledger.h"

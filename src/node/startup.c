@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "broker/core/audit.h"
 #include "broker/core/internal.h"
-#include "broker/manage/access_keys.h"
+#include "broker/lifecycle/access_keys.h"
 #include "node/http_endpoints.h"
 #include "raft/offline/restore.h"
 #include "replica/storage.h"

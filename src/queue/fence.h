@@ -1,5 +1,5 @@
 /* Stores the fence of a queue or topic. A fence stops clients from using a queue that is moving
- * to another cluster. broker/admin/fence.h enforces it.
+ * to another cluster. broker/operator/fence.h enforces it.
  *
  *   NONE ──► DRAINING ──► CLOSED ──► COMMITTED ──► MOVED
  *     ▲          │          │

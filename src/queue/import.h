@@ -1,5 +1,5 @@
 /* Defines the import stream, which carries one queue or topic into a running cluster.
- * backup/export.h produces the stream, and broker/admin/import.h consumes it.
+ * backup/export.h produces the stream, and broker/operator/import.h consumes it.
  *
  * The stream is a sequence of frames, each with a u8 type, the u32 size of its contents, and
  * those contents. The first frame is the header. The leader does not keep the header, so the contents

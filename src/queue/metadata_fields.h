@@ -12,7 +12,7 @@
  *   ...  value, in UTF-8
  *
  * An encoded list of changes is a sequence of entries in any order, each preceded by one byte
- * with its enum metadata_change. broker/admin/metadata.h applies such a list to a map.
+ * with its enum metadata_change. broker/operator/metadata.h applies such a list to a map.
  *
  * This header contains only plain data and inline functions, so src/rpc and the protocols may
  * include it. Any thread may call the functions. */
@@ -45,11 +45,11 @@
 #define METADATA_AUTO_CREATED     "autoCreated"
 /* Marks a queue whose creator expects it to delete rejected messages. See queue_dead_route(). */
 #define METADATA_DROPS_REJECTED   "dropsRejected"
-/* The creator (broker/manage/grants.h) of a dead-letter target or an alternate exchange. Only the
+/* The creator (broker/lifecycle/grants.h) of a dead-letter target or an alternate exchange. Only the
  * broker sets it, and it may exceed METADATA_BYTES by METADATA_GRANT_BYTES to do so. */
 #define METADATA_ROUTE_CREATOR    "routeCreator"
 #define METADATA_GRANT_BYTES      256
-/* Lists the queues where a queue has left dead letters (broker/admin/dead_letter_notes.h). Only the
+/* Lists the queues where a queue has left dead letters (broker/operator/dead_letter_notes.h). Only the
  * broker sets it, and it may exceed METADATA_BYTES by METADATA_LEFT_IN_BYTES to do so. */
 #define METADATA_LEFT_IN          "deadLettersLeftIn"
 #define METADATA_LEFT_IN_BYTES    1024
@@ -71,7 +71,7 @@
 #define METADATA_ORIGINAL_NAME "originalName" /* Absent if the stored name contains it. */
 #define METADATA_DURABLE       "durable"
 #define METADATA_EXCLUSIVE     "exclusive"
-/* The attributes that limit a lifetime (broker/manage/temporary.h). Numbers are decimal. */
+/* The attributes that limit a lifetime (broker/lifecycle/temporary.h). Numbers are decimal. */
 #define METADATA_AUTO_DELETE   "auto_delete"
 #define METADATA_HAD_CONSUMER  "hadConsumer"
 #define METADATA_EXPIRES_MS    "expiresMs"
@@ -83,7 +83,7 @@
  * empty if their declaration lacks the argument, and is otherwise "=" and the declared value. */
 #define METADATA_DECLARED_PREFIX "declared:"
 
-/* The policies from which the overrides come (broker/manage/policies.h). */
+/* The policies from which the overrides come (broker/lifecycle/policies.h). */
 #define METADATA_POLICY_NAME          "policyName"
 #define METADATA_OPERATOR_POLICY_NAME "operatorPolicyName"
 /* A sentence that says why a policy, which may match, does not apply. */

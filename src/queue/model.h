@@ -355,7 +355,7 @@ struct queue {
      * that stores or validates the flag reads it. Other code calls queue_owns_dlq() or
      * queue_is_topic_controlled(). */
     bool is_dedicated;
-    /* True if the queue ends soon after its last use (broker/manage/temporary.h). The value
+    /* True if the queue ends soon after its last use (broker/lifecycle/temporary.h). The value
      * follows from the name and the metadata. */
     bool is_transient;
     bool stops_ttl;  /* True if the metadata has METADATA_STOPS_TTL. */
@@ -410,7 +410,7 @@ queue_request_scan(struct queue *q)
         list_push_back(q->unscanned, &q->in_unscanned);
 }
 
-/* Returns true if an import (broker/admin/import.h) has created the queue and has not yet
+/* Returns true if an import (broker/operator/import.h) has created the queue and has not yet
  * finished. */
 bool queue_is_importing(const struct queue *q);
 
@@ -473,7 +473,7 @@ message_shared_bytes(const struct message *m)
 }
 
 /* Returns true if neither clients nor the leader's timers may change the queue's messages
- * (broker/admin/fence.h), because the queue is moving or is being imported. */
+ * (broker/operator/fence.h), because the queue is moving or is being imported. */
 static inline bool
 queue_is_frozen(const struct queue *q)
 {

@@ -1,7 +1,7 @@
 /* Stores the policies and the defaults of virtual hosts in the replicated state (decision "policies").
  *
  * Storing a policy changes no queue. The leader evaluates it and logs the results
- * (broker/manage/policies.h), so followers never parse a pattern or a definition. Core thread
+ * (broker/lifecycle/policies.h), so followers never parse a pattern or a definition. Core thread
  * only. */
 #ifndef HF_QUEUE_POLICY_H
 #define HF_QUEUE_POLICY_H

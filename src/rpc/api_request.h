@@ -87,7 +87,7 @@ enum api_flag {
      * count as deliveries. This is the only API request without a reply. */
     API_UNDELIVERED = 1 << 4,
     /* For DELETE. If set, the receipt handle of an expired lease or of an earlier
-     * delivery also deletes the message. broker/api/api_settle.c lists the exceptions. */
+     * delivery also deletes the message. broker/stateless/api_settle.c lists the exceptions. */
     API_ACCEPTS_OLD_HANDLE = 1 << 5,
     /* For PURGE. In-flight messages stay, dead letters are deleted too if their forwarding has
      * stalled, and the purge can be repeated at once. */

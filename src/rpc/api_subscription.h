@@ -41,7 +41,7 @@ struct api_subscription {
     struct slice endpoint;       /* The ARN of `queue`, as the client wrote it. */
     struct slice redrive_policy; /* The JSON text in which the client named `fallback`. */
     struct slice principal;      /* The id of the access key that subscribed. */
-    /* The JSON text in which the client asked for a rewind (broker/manage/rewind.h), or empty. The
+    /* The JSON text in which the client asked for a rewind (broker/lifecycle/rewind.h), or empty. The
      * remaining fields are valid only with such a text. */
     struct slice replay_policy;
     uint64_t replay_from_ms;  /* Only in a request. */

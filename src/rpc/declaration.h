@@ -1,5 +1,5 @@
 /* Builds the API requests that declare, delete and purge queues and topics under their original
- * names (broker/manage/declare.h). Protocols and admin commands share this module. Any thread.
+ * names (broker/lifecycle/declare.h). Protocols and admin commands share this module. Any thread.
  *
  * A declaration consists of attributes and initial settings. The attributes are stored in the
  * metadata, and a later declaration must repeat them. The settings are not compared, so an

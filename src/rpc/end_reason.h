@@ -15,7 +15,7 @@ enum end_reason {
     /* The cluster no longer has the client's state, or something that its connection owns, or does
      * not know the outcome of its requests. This is also the reason in any case of doubt. */
     END_LOST,
-    END_MOVING,     /* The client's queue is frozen (broker/admin/fence.h). */
+    END_MOVING,     /* The client's queue is frozen (broker/operator/fence.h). */
     END_DELETED,    /* The client's queue was deleted. */
     END_OPERATOR,   /* An operator has ended the consumer and requeued its messages. */
     END_REVOKED,    /* The client's credential no longer permits its activity. */

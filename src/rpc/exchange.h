@@ -1,5 +1,5 @@
 /* Builds the API requests that declare exchanges and change their bindings
- * (broker/manage/exchanges.h). Protocols and admin commands share this module. All names are
+ * (broker/lifecycle/exchanges.h). Protocols and admin commands share this module. All names are
  * original names (base/text/virtual_host.h), and all slices are borrowed. Any thread. */
 #ifndef HF_RPC_EXCHANGE_H
 #define HF_RPC_EXCHANGE_H

@@ -43,7 +43,7 @@ enum link_option {
     LINK_IS_EXCLUSIVE = 1 << 11,
     /* The link is a browser, which receives copies of messages (broker/delivery/browser.h). */
     LINK_IS_BROWSER = 1 << 13,
-    /* The link has created its temporary queue or topic (broker/manage/temporary.h). */
+    /* The link has created its temporary queue or topic (broker/lifecycle/temporary.h). */
     LINK_CREATES_NODE = 1 << 14,
     /* No other connection may have this connection's client id. The option is used only in the
      * login that registers an AMQP connection (broker/core/connection.h). */

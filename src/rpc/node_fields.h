@@ -12,10 +12,10 @@ enum node_request {
     NODE_NAMED, /* An ordinary login. The other fields of struct node_fields are unused. */
     /* Registers the connection itself, and attaches no link (broker/core/connection.h). */
     NODE_CONNECTION,
-    /* Creates a temporary queue or topic (broker/manage/temporary.h). link_fields.name is the
+    /* Creates a temporary queue or topic (broker/lifecycle/temporary.h). link_fields.name is the
      * prefix of its stored name. */
     NODE_TEMPORARY,
-    /* Subscribes to a topic (broker/manage/jms_subscriber.h). link_fields.name is the name of the
+    /* Subscribes to a topic (broker/lifecycle/jms_subscriber.h). link_fields.name is the name of the
      * subscriber's queue. If it ends with SUBSCRIBER_PREFIX, the broker generates the rest. */
     NODE_SUBSCRIBE,
     /* Attaches to the existing durable subscriber whose queue is link_fields.name. */

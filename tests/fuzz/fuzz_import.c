@@ -1,11 +1,11 @@
-/* Fuzzes the leader's handling of an import stream (broker/admin/import.h).
+/* Fuzzes the leader's handling of an import stream (broker/operator/import.h).
  *
  * The first input byte selects the size of the chunks, and the remaining input is the stream. The
  * cluster already has the queue "demo" and the topic "news", to which a stream can refer. Whatever
  * the leader accepts must apply on a follower with the same result, must roll back at a failover,
  * and must leave a valid state. */
-#include "broker/admin/import.h"
-#include "broker/manage/topics.h"
+#include "broker/lifecycle/topics.h"
+#include "broker/operator/import.h"
 #include "tests/fuzz/support/valid_state.h"
 #include "tests/unit/broker/support/world.h"
 

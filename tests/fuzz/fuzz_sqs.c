@@ -15,7 +15,7 @@
  * the core must respect its limits. */
 #include "base/json/json_walk.h"
 #include "base/text/text.h"
-#include "broker/manage/access_policy.h"
+#include "broker/lifecycle/access_policy.h"
 #include "protocol/http/header.h"
 #include "protocol/http/request.h"
 #include "protocol/http/xml.h"

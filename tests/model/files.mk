@@ -63,10 +63,10 @@ tests_model_holdfast_model_LDADD = tests/model/libsmall.a $(SERVER_LIBS)
 check_LIBRARIES += tests/model/libsmall.a
 tests_model_libsmall_a_SOURCES = \
 	src/admin/commands/messages/dlq.c \
-	src/broker/admin/bulk.c \
-	src/broker/admin/stats.c \
-	src/broker/admin/task.c \
-	src/broker/api/api_receive.c \
+	src/broker/operator/bulk.c \
+	src/broker/operator/stats.c \
+	src/broker/operator/task.c \
+	src/broker/stateless/api_receive.c \
 	src/broker/backlog/scan.c \
 	src/broker/backlog/scan_window.c \
 	src/broker/delivery/dispatch.c \

@@ -9,7 +9,7 @@
 #ifndef HF_SIM_BACKLOG_H
 #define HF_SIM_BACKLOG_H
 
-#include "broker/admin/operate.h"
+#include "broker/operator/operate.h"
 #include "rpc/api_request.h"
 #include "tests/sim/sim.h"
 

@@ -3,7 +3,7 @@
 #include "tests/trace/events.h"
 
 #include "base/mem.h"
-#include "broker/admin/operate.h"
+#include "broker/operator/operate.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -13,9 +13,9 @@
 #include "admin/commands/topic.h"
 #include "auth/auth.h"
 #include "base/mem.h"
-#include "broker/admin/operate.h"
-#include "broker/manage/grants.h"
-#include "broker/manage/topics.h"
+#include "broker/lifecycle/grants.h"
+#include "broker/lifecycle/topics.h"
+#include "broker/operator/operate.h"
 #include "node/members.h"
 #include "node/parts.h"
 

@@ -11,8 +11,8 @@
 #include "admin/commands/table.h"
 #include "base/text/printable.h"
 #include "base/text/text.h"
-#include "broker/manage/declare.h"
-#include "broker/manage/exchanges.h"
+#include "broker/lifecycle/declare.h"
+#include "broker/lifecycle/exchanges.h"
 #include "queue/metadata.h"
 
 #include <string.h>

@@ -1,9 +1,9 @@
 /* Implements the admin command "queue fence". While holdfastctl moves a queue or topic
  * to another cluster, it sends this command to the source cluster to read or change the
- * phase of the move (broker/admin/fence.h). Each request is idempotent. A request that
+ * phase of the move (broker/operator/fence.h). Each request is idempotent. A request that
  * changes the phase includes the id of the move, so a delayed request cannot affect a
  * later move of the same queue. */
-#include "broker/admin/fence.h"
+#include "broker/operator/fence.h"
 #include "admin/args.h"
 #include "admin/authz.h"
 #include "admin/commands/table.h"

@@ -1,7 +1,7 @@
 /* Implements the commands through which holdfastctl imports a queue or topic into a
- * running cluster (broker/admin/import.h). holdfastctl sends the serialized queue or topic to
+ * running cluster (broker/operator/import.h). holdfastctl sends the serialized queue or topic to
  * the leader in chunks, as base64 arguments. */
-#include "broker/admin/import.h"
+#include "broker/operator/import.h"
 
 #include "admin/args.h"
 #include "admin/commands/table.h"

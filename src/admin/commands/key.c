@@ -17,7 +17,7 @@
 #include "base/text/text.h"
 #include "broker/core/audit.h"
 #include "broker/core/internal.h"
-#include "broker/manage/access_keys.h"
+#include "broker/lifecycle/access_keys.h"
 #include "broker/tenant/access.h"
 #include "node/members.h"
 #include "queue/tenant/access.h"

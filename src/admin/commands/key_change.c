@@ -5,7 +5,7 @@
 #include "base/json/json.h"
 #include "base/mem.h"
 #include "base/text/plural.h"
-#include "broker/manage/grants.h"
+#include "broker/lifecycle/grants.h"
 #include "broker/tenant/access.h"
 #include "queue/tenant/access.h"
 

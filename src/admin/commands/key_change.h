@@ -1,5 +1,5 @@
 /* Finds, removes and reports the routes and schedules that the change of an access key affects
- * (broker/manage/grants.h). Only for use in src/admin/commands.
+ * (broker/lifecycle/grants.h). Only for use in src/admin/commands.
  *
  * A command calls key_change_prepare(), key_change_check(), changes the key and then calls
  * key_change_finish(). The first search lets the command refuse. The second one finds the routes that

@@ -12,7 +12,7 @@
 #include "auth/auth.h"
 #include "base/json/json.h"
 #include "base/mem.h"
-#include "broker/admin/operate.h"
+#include "broker/operator/operate.h"
 #include "queue/tenant/access.h"
 
 #include <stdio.h>

@@ -12,7 +12,7 @@
 #include "base/text/printable.h"
 #include "base/text/text.h"
 #include "broker/core/work.h"
-#include "broker/manage/policies.h"
+#include "broker/lifecycle/policies.h"
 #include "diagnostics/declared.h"
 #include "diagnostics/policies.h"
 #include "node/parts.h"
@@ -67,7 +67,7 @@ caller_may_change_policy(const struct command *command, const struct record_poli
                                          : caller_has_host(command, ACCESS_ADMIN, f->host);
 }
 
-/* A policy's route needs what a declaration's does (broker/manage/grants.h), for any source in the
+/* A policy's route needs what a declaration's does (broker/lifecycle/grants.h), for any source in the
  * host. A routing key can redirect the dead letters of any declared exchange. */
 static bool
 require_routes(struct command *command, struct slice host, const struct json_node *definition)

@@ -7,8 +7,8 @@
 #include "base/json/json.h"
 #include "base/mem.h"
 #include "base/minmax.h"
-#include "broker/admin/operate.h"
 #include "broker/core/work.h"
+#include "broker/operator/operate.h"
 #include "diagnostics/consumers.h"
 
 #include <stdlib.h>

@@ -15,8 +15,8 @@
 #include "base/text/text.h"
 #include "broker/core/dead_letters.h"
 #include "broker/delivery/trim.h"
-#include "broker/manage/grants.h"
-#include "broker/manage/topics.h"
+#include "broker/lifecycle/grants.h"
+#include "broker/lifecycle/topics.h"
 #include "broker/tenant/filter_pace.h"
 #include "diagnostics/declared.h"
 

@@ -4,7 +4,7 @@
 
 #include "admin/authz.h"
 #include "admin/commands/table.h"
-#include "broker/admin/metadata.h"
+#include "broker/operator/metadata.h"
 #include "diagnostics/declared.h"
 
 #include <string.h>

@@ -4,7 +4,7 @@
 #define HF_ADMIN_COMMANDS_TASK_H
 
 #include "admin/args.h"
-#include "broker/admin/task.h"
+#include "broker/operator/task.h"
 
 /* Writes a task to w as an object under key, which is NULL inside an array. Also
  * appends a line to the command's text. */

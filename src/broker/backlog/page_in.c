@@ -15,7 +15,6 @@
 #include "broker/backlog/pager.h"
 
 #include "base/mem.h"
-#include "broker/api/api.h"
 #include "broker/backlog/backlog_reader.h"
 #include "broker/backlog/page_records.h"
 #include "broker/backlog/resident_walk.h"
@@ -24,6 +23,7 @@
 #include "broker/core/upcalls.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/gateways.h"
+#include "broker/stateless/api.h"
 #include "queue/backlog/key_plan.h"
 
 #define FETCHES_MAX     16

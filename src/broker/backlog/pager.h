@@ -287,7 +287,7 @@ void compaction_step(struct broker *b, struct leader_queue *lq);
 /* Cancels the queue's compaction and frees its state. */
 void compaction_stop(struct broker *b, struct leader_queue *lq);
 
-/* Tells the pager that the queue has become idle or active (broker/manage/queue_lifecycle.h). */
+/* Tells the pager that the queue has become idle or active (broker/lifecycle/queue_lifecycle.h). */
 void pager_queue_set_idle(struct broker *b, struct leader_queue *lq, bool is_idle);
 /* Empties the pager's lists without visiting the queues in them. */
 void pager_forget_queues(struct broker *b);

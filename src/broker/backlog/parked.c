@@ -3,7 +3,6 @@
 #include "broker/backlog/parked.h"
 
 #include "base/mem.h"
-#include "broker/admin/stats_query.h"
 #include "broker/backlog/backlog_reader.h"
 #include "broker/client/admin.h"
 #include "broker/core/api_reply.h"
@@ -11,6 +10,7 @@
 #include "broker/core/internal.h"
 #include "broker/core/outbox.h"
 #include "broker/core/upcalls.h"
+#include "broker/operator/stats_query.h"
 #include "broker/tenant/admin_ops.h"
 #include "broker/tenant/authz.h"
 #include "queue/stats_history.h"

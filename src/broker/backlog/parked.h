@@ -75,7 +75,7 @@ uint64_t parked_arrival_ms(const struct broker *b);
  * of the reader's segment. Returns false outside a retry. */
 bool parked_is_repair_overdue(struct broker *b, struct backlog_reader *reader);
 
-/* Returns where the request that is being retried keeps its query (broker/admin/stats_query.h), or
+/* Returns where the request that is being retried keeps its query (broker/operator/stats_query.h), or
  * NULL outside a retry. The query is freed when the request ends. */
 struct stats_query **parked_stats_query(struct broker *b);
 

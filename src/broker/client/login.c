@@ -24,7 +24,7 @@
 #include "queue/message/message_history.h"
 #include "queue/topic/subscription.h"
 
-/* Rejects a login to a queue that is closed for a move or import (broker/admin/fence.h). A
+/* Rejects a login to a queue that is closed for a move or import (broker/operator/fence.h). A
  * client without Holdfast's protocol extensions may stop reconnecting after an error
  * reply. For such a client, this function closes the connection without a reply, as the
  * broker does when a queue is at its max-tasks limit. */

@@ -9,7 +9,7 @@
  * struct leader_queue is the leader-only state of a queue, and struct consumer is the
  * leader-only state of a session. The leader pointer of the queue or session refers to
  * it. A consumer exists exactly while this node leads and the session exists. For the states of a
- * leader queue, see broker/manage/queue_lifecycle.h.
+ * leader queue, see broker/lifecycle/queue_lifecycle.h.
  *
  * Invariants, which broker_check() verifies:
  *
@@ -26,7 +26,6 @@
 #ifndef HF_BROKER_INTERNAL_H
 #define HF_BROKER_INTERNAL_H
 
-#include "broker/admin/stats.h"
 #include "broker/backlog/delay.h"
 #include "broker/backlog/pager.h"
 #include "broker/backlog/parked.h"
@@ -55,11 +54,12 @@
 #include "broker/delivery/selective_internal.h"
 #include "broker/delivery/trim.h"
 #include "broker/jobs/occurrence.h"
-#include "broker/manage/authz_enforce.h"
-#include "broker/manage/expiry_step.h"
-#include "broker/manage/policies.h"
-#include "broker/manage/purge.h"
-#include "broker/manage/queue_lifecycle.h"
+#include "broker/lifecycle/authz_enforce.h"
+#include "broker/lifecycle/expiry_step.h"
+#include "broker/lifecycle/policies.h"
+#include "broker/lifecycle/purge.h"
+#include "broker/lifecycle/queue_lifecycle.h"
+#include "broker/operator/stats.h"
 #include "broker/publish/rejections.h"
 #include "broker/tenant/contention.h"
 #include "broker/tenant/disk_space.h"
@@ -148,7 +148,7 @@ struct leader_queue {
     uint64_t handles_pass;
     /* The runner of each kind of task, or NULL if no task of that kind is running. */
     struct task_runner *task_runners[TASK_KINDS];
-    /* During an import (broker/admin/import.h), the bytes of a frame that has not yet arrived
+    /* During an import (broker/operator/import.h), the bytes of a frame that has not yet arrived
      * completely. */
     struct bytes import_pending;
 };

@@ -1,4 +1,4 @@
-/* Gives access to the leader state of the queues. broker/manage/queue_lifecycle.h defines its
+/* Gives access to the leader state of the queues. broker/lifecycle/queue_lifecycle.h defines its
  * three states, which are unstarted, active and idle. */
 #ifndef HF_BROKER_LEADER_QUEUE_H
 #define HF_BROKER_LEADER_QUEUE_H

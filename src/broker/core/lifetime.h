@@ -1,5 +1,5 @@
 /* Records the events that can end the lifetime of a queue or topic, and finds its owner.
- * broker/manage/temporary.h has the rules, and deletes the queue. Core thread of the leader
+ * broker/lifecycle/temporary.h has the rules, and deletes the queue. Core thread of the leader
  * only. */
 #ifndef HF_BROKER_LIFETIME_H
 #define HF_BROKER_LIFETIME_H

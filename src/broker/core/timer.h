@@ -33,7 +33,7 @@ enum timer_flag {
     TIMER_WAITS_IN_FENCE = 2,
     /* The timer uses its tenant's run queue for selectors and browsers. */
     TIMER_IS_PACED = 4,
-    /* The timer does not make its queue active (broker/manage/queue_lifecycle.h). */
+    /* The timer does not make its queue active (broker/lifecycle/queue_lifecycle.h). */
     TIMER_KEEPS_IDLE = 8,
 };
 

@@ -16,9 +16,9 @@ struct subscription;
 
 /* --- A queue starts on its first use --- */
 
-/* See broker/manage/queue_lifecycle.h. */
+/* See broker/lifecycle/queue_lifecycle.h. */
 struct leader_queue *leader_queue_activate(const struct queue *q);
-/* See broker/manage/queue_lifecycle.h. */
+/* See broker/lifecycle/queue_lifecycle.h. */
 const struct leader_queue *leader_queue_read(const struct queue *q);
 
 /* --- The pager reads what consumers can take, and hands it to them in the same log entry --- */
@@ -27,7 +27,7 @@ const struct leader_queue *leader_queue_read(const struct queue *q);
 uint64_t dispatch_demand(const struct broker *b, const struct leader_queue *lq, uint64_t max);
 /* See broker/delivery/dispatch.h. */
 void dispatch(struct broker *b, struct leader_queue *lq);
-/* See broker/api/api.h. */
+/* See broker/stateless/api.h. */
 void polls_after_page_in(struct broker *b, struct leader_queue *lq);
 /* See broker/delivery/withdraw.h. */
 void withdraw_damaged(struct broker *b, const struct queue *q);
@@ -57,7 +57,7 @@ void successor_publish(struct broker *b, struct message *m, struct successor *s)
 
 /* --- A catch-up that ends a rewind pauses its subscription, which cancels tasks --- */
 
-/* See broker/manage/rewind.h. */
+/* See broker/lifecycle/rewind.h. */
 void rewind_end(struct broker *b, const struct subscription *sub);
 
 #endif

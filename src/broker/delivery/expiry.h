@@ -1,5 +1,5 @@
 /* Removes single messages that have expired, exceed a length limit or are out of attempts.
- * broker/manage/expiry_step.h removes expired data in bulk. Leader only. */
+ * broker/lifecycle/expiry_step.h removes expired data in bulk. Leader only. */
 #ifndef HF_BROKER_EXPIRY_H
 #define HF_BROKER_EXPIRY_H
 

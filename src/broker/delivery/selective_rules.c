@@ -9,7 +9,7 @@
 #include "broker/backlog/wakeups.h"
 #include "broker/core/memory.h"
 #include "broker/delivery/selective_internal.h"
-#include "broker/manage/topics.h"
+#include "broker/lifecycle/topics.h"
 #include "broker/tenant/filter_pace.h"
 #include "filter/form.h"
 #include "filter/predicate.h"

@@ -3,10 +3,10 @@
  * secret is throttled and rejected like a wrong password. */
 #include "broker/tenant/authz.h"
 
-#include "broker/admin/task.h"
 #include "broker/core/dead_letters.h"
 #include "broker/core/internal.h"
 #include "broker/core/lifetime.h"
+#include "broker/operator/task.h"
 #include "broker/tenant/access.h"
 #include "queue/topic/subscription.h"
 
@@ -97,7 +97,7 @@ permits(struct broker *b,
                              credential);
     const struct access_key *key = access_key_of(authz_keys(b), credential);
     if (needed == ACCESS_CONSUME && name_is_subscriber(slice_from_text(name))) {
-        /* To consume from the queue of a JMS topic subscriber (broker/manage/jms_subscriber.h), a
+        /* To consume from the queue of a JMS topic subscriber (broker/lifecycle/jms_subscriber.h), a
          * client needs the consume permission on the topic instead of the queue. */
         const struct subscription *sub = subscription_first_of(b->state, slice_from_text(name));
         if (sub == NULL)

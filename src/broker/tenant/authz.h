@@ -4,7 +4,7 @@
  * (queue/tenant/credential.h). A login or API request is checked when the broker handles it, so a
  * request that has waited in a gateway or for the disk cannot outlive a revocation. An
  * administrator's permissions are checked for every request. The requests of publishers and
- * subscribers are not checked. Instead, authz_enforce() (broker/manage/authz_enforce.h) closes
+ * subscribers are not checked. Instead, authz_enforce() (broker/lifecycle/authz_enforce.h) closes
  * those clients.
  *
  * An administrator that logged in with a queue password may publish to, inspect and manage

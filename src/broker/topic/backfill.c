@@ -14,7 +14,6 @@
 
 #include "base/mem.h"
 #include "base/minmax.h"
-#include "broker/admin/task.h"
 #include "broker/backlog/delay.h"
 #include "broker/backlog/wakeups.h"
 #include "broker/core/audit.h"
@@ -23,7 +22,8 @@
 #include "broker/core/time_offset.h"
 #include "broker/core/upcalls.h"
 #include "broker/delivery/trim.h"
-#include "broker/manage/rewind.h"
+#include "broker/lifecycle/rewind.h"
+#include "broker/operator/task.h"
 #include "broker/tenant/filter_pace.h"
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/archive.h"

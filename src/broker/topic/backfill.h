@@ -47,7 +47,7 @@ struct backfill {
     uint32_t next_bytes;
     bool lacks_memory; /* True if the last step was not admitted. */
     bool is_ahead;     /* True if a replay waited for the catch-up at the last step. */
-    bool is_rewound;   /* True if a catch-up is replaying messages (broker/manage/rewind.h). */
+    bool is_rewound;   /* True if a catch-up is replaying messages (broker/lifecycle/rewind.h). */
     bool is_suspect;
     bool is_full; /* True if the subscription was full at the last step. */
     /* The id of the next message to copy if the subscription still contains a message

@@ -1,4 +1,4 @@
-/* Decides which messages of a topic a JMS subscriber (broker/manage/jms_subscriber.h) may get.
+/* Decides which messages of a topic a JMS subscriber (broker/lifecycle/jms_subscriber.h) may get.
  * Core thread of the leader only. */
 #ifndef HF_BROKER_SUBSCRIBER_RULES_H
 #define HF_BROKER_SUBSCRIBER_RULES_H

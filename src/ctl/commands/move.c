@@ -40,7 +40,7 @@
 #define DEFAULT_DRAIN_SECS 10
 #define ID_BYTES           (UUID_TEXT_SIZE + 1)
 /* The id of a move and the ids of its import tasks start with this many equal characters,
- * which are the text form of IMPORT_MOVE_ID_BYTES (broker/admin/import.h). */
+ * which are the text form of IMPORT_MOVE_ID_BYTES (broker/operator/import.h). */
 #define SHARED_ID_BYTES    18
 
 /* The links through which a queue or topic sends messages to other queues. */

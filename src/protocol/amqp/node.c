@@ -1,6 +1,6 @@
 /* Handles the links whose queue the broker creates or finds for them: dynamic nodes (section 3.5.3)
- * and the topic subscribers of the JMS mapping (broker/manage/temporary.h,
- * broker/manage/jms_subscriber.h).
+ * and the topic subscribers of the JMS mapping (broker/lifecycle/temporary.h,
+ * broker/lifecycle/jms_subscriber.h).
  *
  * A subscriber is durable if its source is durable, and shared if its source has the capability
  * "shared". The link name is the subscription name. Qpid JMS appends "|" and further text to it, so

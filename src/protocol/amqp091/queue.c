@@ -45,7 +45,7 @@ shown_value(struct slice value, struct slice other)
     return slice_from_text(slice_equal_text(other, "true") ? "false" : "none");
 }
 
-/* Logs how the declaration differs from an operator's queue or topic (broker/manage/declare.h). */
+/* Logs how the declaration differs from an operator's queue or topic (broker/lifecycle/declare.h). */
 static void
 log_difference(struct amqp091_channel *ch, const struct api_request *r, struct slice argument)
 {

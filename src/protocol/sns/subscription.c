@@ -1,5 +1,5 @@
 /* Implements the SNS actions on subscriptions. Only the protocol sqs is supported. The broker
- * checks the permissions for these actions (broker/api/api_subscription.c). */
+ * checks the permissions for these actions (broker/stateless/api_subscription.c). */
 #include "base/json/json.h"
 #include "base/text/calendar.h"
 #include "base/text/text.h"

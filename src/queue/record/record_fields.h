@@ -303,7 +303,7 @@ enum task_kind {
     TASK_REPLAY, /* Delivers archived messages again. */
     /* Counts the messages that a replay would deliver, without delivering them. */
     TASK_DRY_REPLAY,
-    /* Fills a new queue or topic with data that a client sends (broker/admin/import.h). */
+    /* Fills a new queue or topic with data that a client sends (broker/operator/import.h). */
     TASK_IMPORT,
     TASK_PROMOTE, /* Ends the delays of waiting messages. */
     TASK_KINDS
@@ -324,7 +324,7 @@ enum task_state {
     TASK_FAILED,
 };
 
-/* The state with which an import positions subscriptions (broker/admin/import_position.h). */
+/* The state with which an import positions subscriptions (broker/operator/import_position.h). */
 struct task_import {
     /* For a topic, its origin (struct import_topic) and the time of its last imported message. */
     uint64_t origin_ms;
@@ -346,7 +346,7 @@ enum task_remainder {
     REMAINING_KINDS
 };
 
-/* The conditions on a message's contents, which only the leader evaluates (broker/admin/match.h).
+/* The conditions on a message's contents, which only the leader evaluates (broker/operator/match.h).
  * A size of 0 disables a condition. */
 struct message_match {
     uint16_t text_size;

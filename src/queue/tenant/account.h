@@ -63,7 +63,7 @@ enum account_counter {
 
 #define ACCOUNT_REPLICATED_COUNTERS ACCOUNT_SELECTORS
 
-/* The limit on the statistics and usage rows that a queue has in memory (broker/admin/stats.h). */
+/* The limit on the statistics and usage rows that a queue has in memory (broker/operator/stats.h). */
 #define QUEUE_STATS_BYTES 3840u
 
 /* The memory that is charged for each object, including the leader's state for it and its statistics. */

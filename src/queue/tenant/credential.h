@@ -1,6 +1,6 @@
 /* Identifies the credential with which a client authenticated, without containing a
  * secret. Clients, requests, sessions, leases and tasks record their credential, so that
- * the leader can end them when it is revoked (broker/manage/authz_enforce.h). */
+ * the leader can end them when it is revoked (broker/lifecycle/authz_enforce.h). */
 #ifndef HF_QUEUE_CREDENTIAL_H
 #define HF_QUEUE_CREDENTIAL_H
 

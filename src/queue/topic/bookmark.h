@@ -2,7 +2,7 @@
  * that a restore of the topic does not repeat messages (decision "imports").
  *
  * Deleting a topic leaves a bookmark in each subscribed queue. So does importing a queue whose topic
- * is missing. Importing the topic removes it (broker/admin/import_position.h).
+ * is missing. Importing the topic removes it (broker/operator/import_position.h).
  *
  * The bookmarks are one hidden attribute in the queue's metadata, which replicates, charges and
  * exports them. They have a size limit of their own, at which a new one replaces the oldest. Core

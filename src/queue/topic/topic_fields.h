@@ -16,7 +16,7 @@ struct cursor {
     uint64_t sequence;
 };
 
-/* The latest rewind of a subscription (broker/manage/rewind.h). It is zero if there was none. */
+/* The latest rewind of a subscription (broker/lifecycle/rewind.h). It is zero if there was none. */
 struct subscription_rewind {
     bool is_set;
     bool has_ended; /* True if the subscription is paused because it has reached until_ms. */
@@ -97,7 +97,7 @@ struct subscription_fields {
     /* The id of the tenant whose max-queues quota the subscription counts against
      * (queue/tenant/tenant.h), or empty. */
     struct slice owner;
-    struct slice creator; /* The id of an access key (broker/manage/grants.h), or empty. */
+    struct slice creator; /* The id of an access key (broker/lifecycle/grants.h), or empty. */
     uint64_t account;     /* The account that is charged cost_bytes (queue/tenant/account.h). */
     /* The memory that the subscription uses with its compiled filter or index, as the leader
      * measured it. */

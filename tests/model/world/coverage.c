@@ -2,9 +2,9 @@
  * a script exercises it or EXEMPTIONS lists it. */
 #include "tests/model/world/coverage.h"
 
-#include "broker/admin/fence.h"
 #include "broker/core/timer.h"
-#include "broker/manage/topics.h"
+#include "broker/lifecycle/topics.h"
+#include "broker/operator/fence.h"
 #include "queue/topic/subscription.h"
 #include "rpc/api_request.h"
 #include "tests/model/world/internal.h"

@@ -13,7 +13,7 @@
 #include "broker/core/changes.h"
 #include "broker/core/internal.h"
 #include "broker/delivery/forward.h"
-#include "broker/manage/exchanges.h"
+#include "broker/lifecycle/exchanges.h"
 #include "broker/publish/publish.h"
 #include "broker/topic/fanout.h"
 #include "broker/topic/route.h"

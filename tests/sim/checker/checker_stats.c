@@ -5,8 +5,8 @@
  * names the row before it.
  *
  *   stats-chain  A getstats reply omits, repeats and reorders no row. */
-#include "broker/admin/stats.h"
 #include "broker/core/internal.h"
+#include "broker/operator/stats.h"
 #include "queue/stats_history.h"
 #include "tests/sim/checker/checker.h"
 #include "tests/sim/mutant/mutant.h"

@@ -6,7 +6,7 @@
  *   work-class  No timer or request starts after its class has spent its part (W1).
  *   work-turn   No turn exceeds its limit by more than one operation (W2). */
 #include "broker/core/internal.h"
-#include "broker/manage/expiry_step.h"
+#include "broker/lifecycle/expiry_step.h"
 #include "tests/sim/client/client.h"
 #include "tests/sim/mutant/mutant.h"
 #include "tests/sim/sim.h"

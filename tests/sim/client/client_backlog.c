@@ -3,8 +3,8 @@
 #include "tests/sim/client/client.h"
 
 #include "base/mem.h"
-#include "broker/admin/task.h"
 #include "broker/core/internal.h"
+#include "broker/operator/task.h"
 #include "broker/publish/pending.h"
 #include "broker/publish/publish.h"
 #include "queue/jobs/job_index.h"

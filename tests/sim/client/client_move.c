@@ -8,9 +8,9 @@
  *                 the move completes.
  *   fence-moved   The move completes, and the placeholders stay empty. */
 #include "base/mem.h"
-#include "broker/admin/fence.h"
-#include "broker/api/api.h"
 #include "broker/core/internal.h"
+#include "broker/operator/fence.h"
+#include "broker/stateless/api.h"
 #include "tests/sim/checker/checker.h"
 #include "tests/sim/client/client.h"
 #include "tests/sim/mutant/mutant.h"

@@ -4,8 +4,8 @@
  * cancel tasks. checker_pull.c and checker_tasks.c check the replies. */
 #include "tests/sim/client/client.h"
 
-#include "broker/admin/task.h"
 #include "broker/broker.h"
+#include "broker/operator/task.h"
 
 #include <assert.h>
 

@@ -2,10 +2,10 @@
  * without a connection, and later polls whether the batch was committed. */
 #include "tests/sim/client/client.h"
 
-#include "broker/admin/metadata.h"
-#include "broker/admin/operate.h"
 #include "broker/core/internal.h"
-#include "broker/manage/access_keys.h"
+#include "broker/lifecycle/access_keys.h"
+#include "broker/operator/metadata.h"
+#include "broker/operator/operate.h"
 #include "broker/tenant/access.h"
 #include "queue/message/bulk.h"
 #include "replica/key_use.h"

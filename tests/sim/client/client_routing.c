@@ -1,8 +1,8 @@
 /* The simulated client of exchanges (routing.h). It pipelines publishes, waits for the reply to
  * any other request, and repeats nothing. */
-#include "broker/admin/operate.h"
-#include "broker/manage/declare.h"
-#include "broker/manage/exchanges.h"
+#include "broker/lifecycle/declare.h"
+#include "broker/lifecycle/exchanges.h"
+#include "broker/operator/operate.h"
 #include "queue/forward_fields.h"
 #include "tests/sim/client/client.h"
 #include "tests/unit/broker/support/routed_requests.h"

@@ -10,8 +10,8 @@
  * The check stays-connected (checker_failover.c) detects a queue that is deleted too early,
  * because the deletion closes the link that created the queue. */
 #include "broker/core/internal.h"
-#include "broker/manage/link_queues.h"
-#include "broker/manage/topics.h"
+#include "broker/lifecycle/link_queues.h"
+#include "broker/lifecycle/topics.h"
 #include "rpc/declaration.h"
 #include "rpc/link_options.h"
 #include "tests/sim/client/client.h"

@@ -1,9 +1,9 @@
 /* Simulated clients of topics. The publisher also acts as the operator. */
 #include "tests/sim/client/client.h"
 
-#include "broker/admin/task.h"
 #include "broker/core/internal.h"
-#include "broker/manage/topics.h"
+#include "broker/lifecycle/topics.h"
+#include "broker/operator/task.h"
 #include "queue/topic/topic.h"
 
 #include <assert.h>

@@ -1,4 +1,4 @@
-/* A simulated operator that imports the queue "restored" (broker/admin/import.h) in a quarter of
+/* A simulated operator that imports the queue "restored" (broker/operator/import.h) in a quarter of
  * the runs. It sends chunks of random sizes to whichever node leads, and does not wait for commits.
  * It therefore repeats and skips data after each failover, which the leader must detect.
  *
@@ -9,8 +9,8 @@
  *   import-finished  The import is complete at the end of the run. */
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "broker/admin/import.h"
 #include "broker/broker.h"
+#include "broker/operator/import.h"
 #include "queue/record/format_version.h"
 #include "queue/task.h"
 #include "queue/topic/bookmark.h"

@@ -6,9 +6,9 @@
  *   schedule-runs  After the faults, the schedule catches up or reports a failure. */
 #include "base/mem.h"
 #include "base/text/calendar.h"
-#include "broker/admin/operate.h"
 #include "broker/core/internal.h"
 #include "broker/jobs/schedules.h"
+#include "broker/operator/operate.h"
 #include "tests/sim/segments.h"
 
 #include <stdlib.h>

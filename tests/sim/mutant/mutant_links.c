@@ -6,7 +6,7 @@
 #include "broker/core/lifetime.h"
 #include "broker/delivery/session.h"
 #include "broker/delivery/settle.h"
-#include "broker/manage/temporary.h"
+#include "broker/lifecycle/temporary.h"
 #include "broker/publish/publish.h"
 #include "queue/message/message_history.h"
 #include "tests/sim/client/client.h"

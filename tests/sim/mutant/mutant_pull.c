@@ -1,12 +1,12 @@
 /* The mutants of deduplication, retention, receive requests and tasks. mutant_wrap.c explains the
  * wrapping. */
-#include "broker/admin/task.h"
 #include "broker/backlog/scan.h"
 #include "broker/consumer/receive_attempts.h"
 #include "broker/core/api_reply.h"
 #include "broker/core/internal.h"
 #include "broker/core/timer.h"
 #include "broker/delivery/expiry.h"
+#include "broker/operator/task.h"
 #include "broker/publish/content_dedup.h"
 #include "queue/admin.h"
 #include "queue/message/dedup.h"

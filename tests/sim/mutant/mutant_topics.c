@@ -2,7 +2,7 @@
  * states cannot detect it and checker_topics.c must. mutant_wrap.c explains the
  * wrapping. */
 #include "broker/core/internal.h"
-#include "broker/manage/topics.h"
+#include "broker/lifecycle/topics.h"
 #include "broker/topic/backfill.h"
 #include "broker/topic/spool.h"
 #include "queue/undo_records.h"

@@ -1,6 +1,5 @@
 /* Tests subscriptions whose queues exist by themselves: several topics per queue, delivery forms,
  * missing queues, paging and quotas. test_topics.c tests dedicated queues. */
-#include "broker/admin/fence.h"
 #include "broker/backlog/scan_window.h"
 #include "broker/client/admin.h"
 #include "broker/core/audit.h"
@@ -8,7 +7,8 @@
 #include "broker/delivery/requeue.h"
 #include "broker/delivery/settle.h"
 #include "broker/gateways.h"
-#include "broker/manage/access_keys.h"
+#include "broker/lifecycle/access_keys.h"
+#include "broker/operator/fence.h"
 #include "queue/message/message_history.h"
 #include "queue/tenant/tenant.h"
 #include "tests/unit/broker/suites.h"

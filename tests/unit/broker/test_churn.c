@@ -3,10 +3,10 @@
 #include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/support/tenant_helpers.h"
 
-#include "broker/admin/metadata.h"
 #include "broker/core/internal.h"
 #include "broker/delivery/settle.h"
-#include "broker/manage/link_queues.h"
+#include "broker/lifecycle/link_queues.h"
+#include "broker/operator/metadata.h"
 #include "broker/tenant/change_rate.h"
 #include "broker/topic/archive_trim.h"
 #include "broker/topic/backfill.h"

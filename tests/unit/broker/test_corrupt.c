@@ -5,8 +5,8 @@
 #include "tests/unit/broker/support/world.h"
 
 #include "base/crc32c.h"
-#include "broker/admin/operate.h"
 #include "broker/core/internal.h"
+#include "broker/operator/operate.h"
 #include "queue/backlog/backlog.h"
 #include "queue/message/bulk.h"
 #include "queue/snapshot/snapshot_write.h"

@@ -5,8 +5,8 @@
 #include "tests/unit/broker/support/paging_helpers.h"
 
 #include "broker/core/internal.h"
-#include "broker/manage/access_keys.h"
-#include "broker/manage/declare.h"
+#include "broker/lifecycle/access_keys.h"
+#include "broker/lifecycle/declare.h"
 #include "queue/events.h"
 #include "queue/tenant/access.h"
 #include "rpc/declaration.h"

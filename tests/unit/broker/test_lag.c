@@ -1,9 +1,9 @@
 /* Tests when the subscription of a dedicated queue falls behind, and that its consumers and bulk
  * operations still reach every message. */
-#include "broker/admin/operate.h"
-#include "broker/admin/task.h"
 #include "broker/core/internal.h"
-#include "broker/manage/topics.h"
+#include "broker/lifecycle/topics.h"
+#include "broker/operator/operate.h"
+#include "broker/operator/task.h"
 #include "queue/message/bulk.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/paging_helpers.h"

@@ -1,9 +1,9 @@
 /* Tests exchanges with more destinations than one message may reach. */
 #include "broker/core/internal.h"
 #include "broker/jobs/schedules.h"
-#include "broker/manage/declare.h"
-#include "broker/manage/exchanges.h"
-#include "broker/manage/topics.h"
+#include "broker/lifecycle/declare.h"
+#include "broker/lifecycle/exchanges.h"
+#include "broker/lifecycle/topics.h"
 #include "filter/binding_index.h"
 #include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_write.h"

@@ -3,10 +3,10 @@
  * can be drained. test_storage_quota.c has the tests for plain publishes. */
 #include "broker/core/memory.h"
 
-#include "broker/admin/fence.h"
-#include "broker/admin/operate.h"
 #include "broker/backlog/page_records.h"
 #include "broker/core/internal.h"
+#include "broker/operator/fence.h"
+#include "broker/operator/operate.h"
 #include "broker/topic/backfill.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"

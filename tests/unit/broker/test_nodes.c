@@ -4,10 +4,10 @@
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/api_helpers.h"
 
-#include "broker/admin/fence.h"
 #include "broker/core/internal.h"
 #include "broker/gateways.h"
-#include "broker/manage/access_keys.h"
+#include "broker/lifecycle/access_keys.h"
+#include "broker/operator/fence.h"
 #include "queue/events.h"
 #include "queue/tenant/access.h"
 #include "queue/topic/topic.h"

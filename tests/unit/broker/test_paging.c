@@ -5,11 +5,11 @@
 #include "tests/unit/broker/support/paging_helpers.h"
 #include "tests/unit/broker/support/routed_requests.h"
 
-#include "broker/admin/operate.h"
 #include "broker/backlog/backlog_reader.h"
 #include "broker/backlog/segment_recovery.h"
 #include "broker/core/internal.h"
 #include "broker/delivery/forward.h"
+#include "broker/operator/operate.h"
 #include "queue/message/bulk.h"
 
 #include <stdio.h>

@@ -3,10 +3,10 @@
 #include "tests/unit/broker/support/paging_helpers.h"
 #include "tests/unit/broker/support/segment_helpers.h"
 
-#include "broker/admin/task.h"
 #include "broker/backlog/delay.h"
 #include "broker/backlog/page_records.h"
 #include "broker/core/internal.h"
+#include "broker/operator/task.h"
 
 #include <stdio.h>
 #include <stdlib.h>

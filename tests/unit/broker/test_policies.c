@@ -1,7 +1,7 @@
 /* Tests which values policies give to a queue, and how a change reaches many queues. RabbitMQ 4.2 gives
  * the same values. */
-#include "broker/admin/deletion_warning.h"
-#include "broker/manage/policies.h"
+#include "broker/lifecycle/policies.h"
+#include "broker/operator/deletion_warning.h"
 #include "queue/policy.h"
 #include "rpc/declaration.h"
 #include "tests/unit/broker/suites.h"

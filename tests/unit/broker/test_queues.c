@@ -5,7 +5,7 @@
 #include "base/mem.h"
 #include "broker/core/internal.h"
 #include "broker/core/work.h"
-#include "broker/manage/name_walk.h"
+#include "broker/lifecycle/name_walk.h"
 #include "queue/topic/topic.h"
 
 #include <malloc.h>

@@ -1,6 +1,6 @@
 /* Tests the replays, redrives and dead letters of subscriptions. */
 #include "broker/core/internal.h"
-#include "broker/manage/rewind.h"
+#include "broker/lifecycle/rewind.h"
 #include "broker/topic/archive.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/news.h"

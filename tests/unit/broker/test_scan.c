@@ -8,12 +8,12 @@
 #include "tests/unit/broker/support/scan_helpers.h"
 #include "tests/unit/broker/support/segment_helpers.h"
 
-#include "broker/admin/operate.h"
-#include "broker/admin/task.h"
-#include "broker/api/api.h"
 #include "broker/backlog/delay.h"
 #include "broker/client/admin.h"
 #include "broker/core/internal.h"
+#include "broker/operator/operate.h"
+#include "broker/operator/task.h"
+#include "broker/stateless/api.h"
 #include "queue/message/bulk.h"
 
 #include <stdlib.h>

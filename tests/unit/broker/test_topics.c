@@ -1,9 +1,9 @@
 /* Tests topics and subscriptions: fan-out, catching up from the archive, and the
  * archive's limits. */
 #include "base/crc32c.h"
-#include "broker/admin/operate.h"
 #include "broker/core/internal.h"
 #include "broker/jobs/schedules.h"
+#include "broker/operator/operate.h"
 #include "broker/topic/archive.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/news.h"

@@ -1,8 +1,8 @@
 /* Tests that the broker rejects an admin operation whose record would not decode. */
-#include "broker/admin/operate.h"
-#include "broker/admin/task.h"
-#include "broker/manage/access_keys.h"
-#include "broker/manage/topics.h"
+#include "broker/lifecycle/access_keys.h"
+#include "broker/lifecycle/topics.h"
+#include "broker/operator/operate.h"
+#include "broker/operator/task.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/world.h"
 

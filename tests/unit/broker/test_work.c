@@ -4,8 +4,8 @@
 
 #include "base/mem.h"
 #include "broker/core/internal.h"
-#include "broker/manage/access_keys.h"
-#include "broker/manage/topics.h"
+#include "broker/lifecycle/access_keys.h"
+#include "broker/lifecycle/topics.h"
 #include "filter/view.h"
 #include "queue/tenant/access.h"
 #include "rpc/api_subscription.h"

@@ -3,10 +3,10 @@
 #include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/diagnostics/suites.h"
 
-#include "broker/admin/fence.h"
-#include "broker/admin/import.h"
 #include "broker/core/work.h"
-#include "broker/manage/topics.h"
+#include "broker/lifecycle/topics.h"
+#include "broker/operator/fence.h"
+#include "broker/operator/import.h"
 #include "broker/publish/rejections.h"
 #include "diagnostics/browse.h"
 #include "diagnostics/problem_text.h"

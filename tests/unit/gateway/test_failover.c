@@ -2,8 +2,8 @@
  * becomes the leader, and in the other run, the other follower does. Client 9 publishes
  * on the other follower. */
 #include "base/mem.h"
-#include "broker/admin/operate.h"
 #include "broker/core/events.h"
+#include "broker/operator/operate.h"
 #include "gateway/internal.h"
 #include "rpc/transaction.h"
 #include "suites.h"

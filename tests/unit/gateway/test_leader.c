@@ -2,7 +2,7 @@
  * unresponsive nodes and body references. */
 #include "base/mem.h"
 #include "broker/gateways.h"
-#include "broker/manage/topics.h"
+#include "broker/lifecycle/topics.h"
 #include "broker/tenant/contention.h"
 #include "gateway/internal.h"
 #include "gateway/leader_internal.h"

@@ -4,7 +4,7 @@
 #include "tests/unit/broker/support/api_helpers.h"
 
 #include "broker/core/internal.h"
-#include "broker/manage/topics.h"
+#include "broker/lifecycle/topics.h"
 #include "node/metrics_rows.h"
 #include "queue/backlog/backlog.h"
 #include "queue/topic/subscription.h"

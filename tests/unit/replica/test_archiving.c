@@ -1,7 +1,7 @@
 /* Tests replicas together with their archive stores. */
 #include "base/crc32c.h"
 #include "broker/core/internal.h"
-#include "broker/manage/topics.h"
+#include "broker/lifecycle/topics.h"
 #include "broker/tenant/disk_space.h"
 #include "broker/topic/fanout.h"
 #include "replica/archiving.h"

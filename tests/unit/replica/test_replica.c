@@ -9,7 +9,7 @@
 #include "broker/core/audit.h"
 #include "broker/core/internal.h"
 #include "broker/core/work.h"
-#include "broker/manage/exchanges.h"
+#include "broker/lifecycle/exchanges.h"
 #include "queue/events.h"
 #include "queue/message/ledger.h"
 #include "raft/members.h"

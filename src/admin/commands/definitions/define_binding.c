@@ -6,8 +6,8 @@
 #include "admin/commands/binding_json.h"
 #include "admin/commands/definitions/define_declaration.h"
 #include "broker/core/work.h"
-#include "broker/manage/exchanges.h"
-#include "broker/manage/grants.h"
+#include "broker/lifecycle/exchanges.h"
+#include "broker/lifecycle/grants.h"
 #include "diagnostics/declared.h"
 #include "rpc/exchange.h"
 

@@ -10,7 +10,7 @@
 #include "base/text/key_token.h"
 #include "broker/core/internal.h"
 #include "broker/core/work.h"
-#include "broker/manage/access_keys.h"
+#include "broker/lifecycle/access_keys.h"
 #include "broker/tenant/access.h"
 #include "broker/tenant/quota.h"
 #include "queue/tenant/access.h"

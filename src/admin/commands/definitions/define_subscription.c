@@ -3,8 +3,8 @@
 #include "admin/commands/definitions/item.h"
 #include "admin/commands/settings.h"
 #include "admin/commands/subscription.h"
-#include "broker/admin/operate.h"
-#include "broker/manage/topics.h"
+#include "broker/lifecycle/topics.h"
+#include "broker/operator/operate.h"
 
 #include <inttypes.h>
 

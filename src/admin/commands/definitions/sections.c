@@ -18,7 +18,7 @@
 #include "admin/commands/policy.h"
 #include "admin/commands/table.h"
 #include "broker/core/work.h"
-#include "broker/manage/policies.h"
+#include "broker/lifecycle/policies.h"
 
 #include <string.h>
 

@@ -4,10 +4,10 @@
 #include "admin/commands/management/walk.h"
 #include "base/minmax.h"
 #include "base/text/text.h"
-#include "broker/admin/operate.h"
 #include "broker/core/work.h"
 #include "broker/delivery/roles.h"
 #include "broker/delivery/session.h"
+#include "broker/operator/operate.h"
 #include "diagnostics/declared.h"
 #include "rpc/shown_address.h"
 

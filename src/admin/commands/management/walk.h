@@ -5,7 +5,7 @@
 #define HF_ADMIN_COMMANDS_MANAGEMENT_WALK_H
 
 #include "admin/commands/management/view.h"
-#include "broker/manage/name_walk.h"
+#include "broker/lifecycle/name_walk.h"
 #include "filter/bindings.h"
 
 #define DEFAULT_EXCHANGE "amq.default" /* Its name in a path. */

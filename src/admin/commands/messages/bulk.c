@@ -12,10 +12,10 @@
 #include "base/mem.h"
 #include "base/text/plural.h"
 #include "base/text/quantity.h"
-#include "broker/admin/dead_letter_notes.h"
-#include "broker/admin/operate.h"
 #include "broker/core/internal.h"
 #include "broker/delivery/forwarded.h"
+#include "broker/operator/dead_letter_notes.h"
+#include "broker/operator/operate.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 

@@ -4,7 +4,7 @@
 #define HF_ADMIN_COMMANDS_BULK_H
 
 #include "admin/commands/task.h"
-#include "broker/admin/operate.h"
+#include "broker/operator/operate.h"
 
 /* Storage for a parsed --filter. The message key and the failure text in struct bulk
  * point into it. */

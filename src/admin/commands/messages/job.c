@@ -6,7 +6,7 @@
 #include "admin/commands/table.h"
 #include "base/mem.h"
 #include "base/text/calendar.h"
-#include "broker/admin/operate.h"
+#include "broker/operator/operate.h"
 #include "broker/publish/pending.h"
 #include "queue/jobs/job_index.h"
 

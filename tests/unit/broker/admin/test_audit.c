@@ -2,13 +2,13 @@
  * broker/core/events.h) by reading them as JSON pages. */
 #include "broker/client/admin.h"
 #include "broker/core/audit.h"
-#include "broker/manage/access_keys.h"
+#include "broker/lifecycle/access_keys.h"
 #include "broker/tenant/disk_space.h"
 
-#include "broker/admin/operate.h"
-#include "broker/admin/task.h"
 #include "broker/core/events.h"
-#include "broker/manage/topics.h"
+#include "broker/lifecycle/topics.h"
+#include "broker/operator/operate.h"
+#include "broker/operator/task.h"
 #include "broker/tenant/access.h"
 #include "broker/topic/archive.h"
 #include "queue/events.h"

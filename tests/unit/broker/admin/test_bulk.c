@@ -6,9 +6,9 @@
 #include "tests/unit/broker/support/world.h"
 
 #include "base/crc32c.h"
-#include "broker/admin/operate.h"
-#include "broker/admin/task.h"
 #include "broker/core/internal.h"
+#include "broker/operator/operate.h"
+#include "broker/operator/task.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 

@@ -2,7 +2,7 @@
 #include "tests/unit/broker/suites.h"
 
 #include "base/text/text.h"
-#include "broker/admin/match.h"
+#include "broker/operator/match.h"
 #include "encoding/amqp091_block.h"
 #include "protocol/content/description.h"
 

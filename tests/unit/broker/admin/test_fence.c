@@ -1,7 +1,7 @@
-/* Tests which queues can move to another cluster together (broker/admin/fence.h). */
-#include "broker/admin/fence.h"
+/* Tests which queues can move to another cluster together (broker/operator/fence.h). */
 #include "broker/client/admin.h"
 #include "broker/core/internal.h"
+#include "broker/operator/fence.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/news.h"
 

@@ -1,12 +1,12 @@
-/* Tests how the leader imports a queue or topic (broker/admin/import.h). */
+/* Tests how the leader imports a queue or topic (broker/operator/import.h). */
 #include "base/mem.h"
-#include "broker/admin/fence.h"
-#include "broker/admin/import.h"
 #include "broker/core/changes.h"
 #include "broker/core/internal.h"
 #include "broker/core/leader_queue.h"
 #include "broker/core/time_offset.h"
-#include "broker/manage/rewind.h"
+#include "broker/lifecycle/rewind.h"
+#include "broker/operator/fence.h"
+#include "broker/operator/import.h"
 #include "broker/topic/backfill.h"
 #include "broker/topic/fanout.h"
 #include "queue/message/producer.h"

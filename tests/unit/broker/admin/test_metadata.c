@@ -3,9 +3,9 @@
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/api_helpers.h"
 
-#include "broker/admin/metadata.h"
 #include "broker/core/changes.h"
-#include "broker/manage/access_policy.h"
+#include "broker/lifecycle/access_policy.h"
+#include "broker/operator/metadata.h"
 #include "queue/metadata.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/bookmark.h"

@@ -3,11 +3,11 @@
 #include "tests/unit/broker/support/api_helpers.h"
 
 #include "base/mem.h"
-#include "broker/admin/stats.h"
-#include "broker/admin/stats_query.h"
 #include "broker/backlog/segment_recovery.h"
 #include "broker/client/admin.h"
 #include "broker/core/internal.h"
+#include "broker/operator/stats.h"
+#include "broker/operator/stats_query.h"
 #include "queue/snapshot/digest.h"
 #include "queue/stats_history.h"
 

@@ -1,7 +1,7 @@
-/* Tests redrive and move tasks (queue/task.h and broker/admin/task.h) and the API requests
+/* Tests redrive and move tasks (queue/task.h and broker/operator/task.h) and the API requests
  * that manage moves. */
-#include "broker/admin/operate.h"
-#include "broker/admin/task.h"
+#include "broker/operator/operate.h"
+#include "broker/operator/task.h"
 
 #include "queue/message/bulk.h"
 #include "queue/message/ledger.h"

@@ -1,6 +1,6 @@
 /* Tests each cell of the table under MESSAGE CLOCKS in holdfastctl(8), for a resident and for a
  * paged-out message. */
-#include "broker/admin/task.h"
+#include "broker/operator/task.h"
 #include "broker/publish/pending.h"
 #include "broker/topic/archive.h"
 #include "queue/jobs/job_index.h"

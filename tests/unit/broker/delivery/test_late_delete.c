@@ -4,8 +4,8 @@
 #include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/support/tenant_helpers.h"
 
-#include "broker/admin/task.h"
 #include "broker/core/internal.h"
+#include "broker/operator/task.h"
 #include "queue/message/handle_index.h"
 
 #include <string.h>

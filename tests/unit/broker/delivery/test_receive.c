@@ -6,7 +6,7 @@
 #include "broker/consumer/receive_attempts.h"
 #include "broker/core/internal.h"
 #include "broker/core/message_history.h"
-#include "broker/manage/expiry_step.h"
+#include "broker/lifecycle/expiry_step.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/state.h"
 

@@ -3,11 +3,11 @@
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/news.h"
 
-#include "broker/admin/task.h"
-#include "broker/api/api.h"
 #include "broker/core/internal.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/session.h"
+#include "broker/operator/task.h"
+#include "broker/stateless/api.h"
 #include "rpc/transaction.h"
 
 #define WORKER 5

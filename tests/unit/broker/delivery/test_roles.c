@@ -8,7 +8,7 @@
 #include "broker/core/changes.h"
 #include "broker/core/internal.h"
 #include "broker/delivery/roles.h"
-#include "broker/manage/topics.h"
+#include "broker/lifecycle/topics.h"
 #include "rpc/client_batch.h"
 #include "rpc/transaction.h"
 

@@ -1,9 +1,9 @@
 /* Tests when schedules publish. tests/e2e/queues/schedules.test.mjs tests their commands. */
 #include "base/file.h"
 #include "base/text/zone.h"
-#include "broker/admin/operate.h"
 #include "broker/core/internal.h"
 #include "broker/jobs/schedules.h"
+#include "broker/operator/operate.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/paging_helpers.h"
 #include "tests/unit/broker/support/scan_helpers.h"

@@ -1,7 +1,7 @@
 /* Tests transactions in the broker: atomic admission, stale deliveries, durability and size. The
  * gateway tests and the simulator cover failovers during a commit. */
 #include "broker/core/internal.h"
-#include "broker/manage/access_keys.h"
+#include "broker/lifecycle/access_keys.h"
 #include "broker/tenant/access.h"
 #include "queue/tenant/tenant.h"
 #include "rpc/transaction.h"

@@ -1,9 +1,9 @@
 /* Implements the helpers of declare_helpers.h. */
 #include "tests/unit/broker/support/declare_helpers.h"
 
-#include "broker/admin/operate.h"
 #include "broker/core/changes.h"
-#include "broker/manage/declare.h"
+#include "broker/lifecycle/declare.h"
+#include "broker/operator/operate.h"
 #include "queue/forward_fields.h"
 #include "tests/unit/broker/support/paging_helpers.h"
 #include "tests/unit/broker/support/routed_requests.h"

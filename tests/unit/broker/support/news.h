@@ -2,8 +2,8 @@
 #ifndef HF_TESTS_BROKER_NEWS_H
 #define HF_TESTS_BROKER_NEWS_H
 
-#include "broker/admin/task.h"
-#include "broker/manage/topics.h"
+#include "broker/lifecycle/topics.h"
+#include "broker/operator/task.h"
 #include "tests/unit/broker/support/api_helpers.h"
 
 #define HOUR_MS UINT64_C(3600000)

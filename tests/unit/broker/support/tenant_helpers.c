@@ -3,7 +3,7 @@
 
 #include "base/mem.h"
 #include "broker/core/audit.h"
-#include "broker/manage/access_keys.h"
+#include "broker/lifecycle/access_keys.h"
 #include "queue/tenant/access.h"
 
 #include <check.h>

@@ -1,11 +1,11 @@
 /* Tests access keys: lookup, rule parsing, permissions and replication. */
 #include "broker/tenant/access.h"
 
-#include "broker/admin/operate.h"
 #include "broker/client/admin.h"
 #include "broker/core/work.h"
 #include "broker/jobs/schedules.h"
-#include "broker/manage/access_keys.h"
+#include "broker/lifecycle/access_keys.h"
+#include "broker/operator/operate.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/broker/support/scan_helpers.h"

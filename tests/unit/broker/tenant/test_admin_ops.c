@@ -4,9 +4,9 @@
 #include "tests/unit/broker/support/segment_helpers.h"
 #include "tests/unit/broker/support/tenant_helpers.h"
 
-#include "broker/admin/task.h"
 #include "broker/core/audit.h"
 #include "broker/core/internal.h"
+#include "broker/operator/task.h"
 #include "broker/tenant/admin_ops.h"
 #include "queue/tenant/access.h"
 

@@ -1,8 +1,8 @@
 /* Tests how the broker divides the disk among topics and queues. The topic "news" is quiet, and
  * its subscription "demo" is paused. */
 #include "broker/core/internal.h"
-#include "broker/manage/access_keys.h"
-#include "broker/manage/link_queues.h"
+#include "broker/lifecycle/access_keys.h"
+#include "broker/lifecycle/link_queues.h"
 #include "broker/tenant/disk_space.h"
 #include "broker/topic/archive_trim.h"
 #include "broker/topic/spool.h"

@@ -1,6 +1,6 @@
 /* Tests the quotas max-publish-rate and max-publish-bytes-rate. */
 #include "broker/core/internal.h"
-#include "broker/manage/access_keys.h"
+#include "broker/lifecycle/access_keys.h"
 #include "broker/tenant/publish_rate.h"
 #include "queue/tenant/access.h"
 #include "tests/unit/broker/suites.h"

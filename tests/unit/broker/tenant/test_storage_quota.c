@@ -2,11 +2,11 @@
  * limits of dead-letter queues. */
 #include "broker/tenant/storage_quota.h"
 
-#include "broker/admin/task.h"
 #include "broker/core/audit.h"
 #include "broker/core/internal.h"
-#include "broker/manage/access_keys.h"
-#include "broker/manage/topics.h"
+#include "broker/lifecycle/access_keys.h"
+#include "broker/lifecycle/topics.h"
+#include "broker/operator/task.h"
 #include "queue/backlog/backlog.h"
 #include "queue/index.h"
 #include "queue/message/producer.h"

@@ -2,7 +2,7 @@
  * followed by its id, and an empty frame is printed as EMPTY. */
 #include "tests/unit/protocol/amqp/client.h"
 
-#include "broker/manage/topics.h"
+#include "broker/lifecycle/topics.h"
 #include "tests/unit/protocol/amqp/notation.h"
 
 #include <fnmatch.h>

@@ -4,7 +4,7 @@
 
 #include "base/mem.h"
 #include "broker/client/admin.h"
-#include "broker/manage/access_keys.h"
+#include "broker/lifecycle/access_keys.h"
 #include "broker/tenant/access.h"
 #include "tests/unit/gateway/round_trip.h"
 

@@ -1,8 +1,8 @@
 /* Tests the consumers, gets and settlements of AMQP 0-9-1 against a real broker. */
-#include "broker/admin/operate.h"
 #include "broker/core/internal.h"
 #include "broker/core/outbox.h"
 #include "broker/delivery/withdraw.h"
+#include "broker/operator/operate.h"
 #include "protocol/amqp091/internal.h"
 #include "tests/unit/protocol/amqp091/rig.h"
 #include "tests/unit/protocol/amqp091/suites.h"

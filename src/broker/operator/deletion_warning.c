@@ -1,0 +1,138 @@
+/* Compares what a queue deletes before and after a change. */
+#include "broker/operator/deletion_warning.h"
+
+#include "broker/core/dead_letters.h"
+#include "queue/forward_fields.h"
+#include "queue/message/requeue.h"
+#include "queue/metadata.h"
+#include "queue/topic/subscription.h"
+
+/* Returns true if `values` lowers a setting for which 0 sets no limit. */
+static bool
+is_tightened(const struct queue *q, const uint64_t *values, enum setting_id id)
+{
+    return values[id] != 0 && values[id] != SETTING_NO_LIMIT &&
+           (q->settings[id] == 0 || values[id] < q->settings[id]);
+}
+
+static bool
+deletes(const struct queue *q, enum dead_reason reason)
+{
+    return queue_dead_route(q, reason).form == DEAD_IS_DELETED;
+}
+
+static bool
+lowers_delivery_limit(const struct queue *q, const uint64_t *values)
+{
+    return values[SETTING_MAX_DELIVERIES] == MAX_DELIVERIES_AUTO
+               ? q->settings[SETTING_MAX_DELIVERIES] > LIMIT_AUTO_FAILURES
+               : is_tightened(q, values, SETTING_MAX_DELIVERIES);
+}
+
+static bool
+starts_dropping(const struct queue *q, const uint64_t *values, uint64_t lag)
+{
+    const struct queue_counts *c = &q->counts;
+    uint64_t length = values[SETTING_MAX_LENGTH], bytes = values[SETTING_MAX_LENGTH_BYTES];
+    bool is_new = q->settings[SETTING_ON_OVERFLOW] != ON_OVERFLOW_DROP_HEAD;
+    /* The sizes of the messages in flight and in a lag are not counted anywhere. */
+    bool exceeds_bytes =
+        bytes != SETTING_NO_LIMIT && (c->waiting_bytes > bytes || c->in_flight + lag > 0);
+    return values[SETTING_ON_OVERFLOW] == ON_OVERFLOW_DROP_HEAD &&
+           (((is_new || length < q->settings[SETTING_MAX_LENGTH]) &&
+             c->messages - c->dead + lag > length) ||
+            ((is_new || bytes < q->settings[SETTING_MAX_LENGTH_BYTES]) && exceeds_bytes));
+}
+
+static const char *
+archive_warning(const struct queue *q, const uint64_t *values)
+{
+    uint64_t bytes = topic_archive_bytes(q->topic);
+    uint64_t max_bytes = values[SETTING_ARCHIVE_MAX_BYTES];
+    if (max_bytes < q->settings[SETTING_ARCHIVE_MAX_BYTES] && max_bytes < bytes)
+        return "the lower archive-max-bytes deletes archived messages, including those that a "
+               "subscription has yet to receive";
+    return bytes > 0 && is_tightened(q, values, SETTING_ARCHIVE_DAYS)
+               ? "the lower archive-days may delete archived messages"
+               : NULL;
+}
+
+static const char *
+limit_warning(const struct queue *q, const uint64_t *values, struct blob *metadata)
+{
+    uint64_t lag = queue_lag(q->state, q);
+    uint64_t expires_ms = metadata_number(metadata_slice(metadata), METADATA_EXPIRES_MS);
+    uint64_t old_expires_ms = metadata_number(metadata_slice(q->metadata), METADATA_EXPIRES_MS);
+    if (q->counts.messages + lag > 0 && expires_ms != 0 &&
+        (old_expires_ms == 0 || expires_ms < old_expires_ms))
+        return "the queue will be deleted with its messages if it stays unused";
+    if (q->counts.messages - q->counts.dead + lag == 0)
+        return NULL;
+    if (is_tightened(q, values, SETTING_RETENTION_SECS))
+        return "the shorter retention-secs may delete pending messages";
+    /* New metadata comes from policies_plan(), which spares the pending messages. */
+    if (values[SETTING_MESSAGE_TTL_MS] < q->settings[SETTING_MESSAGE_TTL_MS] &&
+        metadata == q->metadata)
+        return "the shorter message-ttl-ms may remove pending messages";
+    if (starts_dropping(q, values, lag))
+        return "with on-overflow=drop-head, the length limit may remove pending messages";
+    return NULL;
+}
+
+/* Returns a warning about the changes that delete nothing at once. */
+static const char *
+later_warning(const struct queue *q, const uint64_t *values, struct blob *metadata)
+{
+    struct queue changed = *q;
+    changed.settings = values;
+    changed.metadata = metadata;
+    if (q->counts.messages - q->counts.dead + queue_lag(q->state, q) == 0)
+        return NULL;
+    if (deletes(&changed, DEAD_ATTEMPTS) &&
+        (!deletes(q, DEAD_ATTEMPTS) || lowers_delivery_limit(q, values)))
+        return "pending messages that reach the delivery limit will be deleted";
+    if (deletes(&changed, DEAD_NACK) && !deletes(q, DEAD_NACK))
+        return "pending messages that a consumer rejects will be deleted";
+    if (values[SETTING_MESSAGE_TTL_MS] < q->settings[SETTING_MESSAGE_TTL_MS])
+        return "pending messages keep their time to live, and later ones expire sooner once those "
+               "are gone";
+    return NULL;
+}
+
+/* A busy queue is empty for most of the time, so these warnings do not depend on its messages. */
+static const char *
+route_warning(const struct queue *q, struct slice map)
+{
+    const struct slice old_map = metadata_slice(q->metadata);
+    struct forward_target old, now;
+    if (!forward_target_get(q->name, old_map, &old))
+        return NULL;
+    if (!forward_target_get(q->name, map, &now))
+        return "the dead-letter exchange is removed, so failed and expired messages may be deleted";
+    if (!slice_equal(old.exchange, now.exchange) || old.has_key != now.has_key ||
+        !slice_equal(old.key, now.key))
+        return "the dead-letter route changes, and expired messages are deleted if it leads "
+               "nowhere";
+    if (forward_is_at_least_once(old_map) && !forward_is_at_least_once(map))
+        return "without at-least-once, expired messages that reach no queue will be deleted";
+    return NULL;
+}
+
+const char *
+deletion_warning(const struct queue *q, const uint64_t *values, struct blob *metadata)
+{
+    if (q->topic != NULL)
+        return archive_warning(q, values);
+    const char *route = route_warning(q, metadata_slice(metadata));
+    const char *pending = limit_warning(q, values, metadata);
+    if (route != NULL && pending != NULL)
+        return "the dead-letter route changes, and the new limits may delete pending messages or "
+               "the whole queue";
+    if (pending == NULL)
+        pending = route != NULL ? route : later_warning(q, values, metadata);
+    if (dead_letters_count(q->state, q) == 0 ||
+        !is_tightened(q, values, SETTING_DLQ_RETENTION_SECS))
+        return pending;
+    return pending != NULL ? "these settings may delete both pending messages and dead letters"
+                           : "the shorter dlq-retention-secs may delete existing dead letters";
+}
