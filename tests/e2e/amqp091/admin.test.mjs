@@ -48,9 +48,9 @@ function refused(content, pattern, ...args) {
   assert.match(stderr, /nothing was changed/);
 }
 
-function using(name, allow, url = cluster.info.nodes[0].admin) {
+function using(name, allow) {
   const key = write(name, ok("key", "create", name, "--allow", allow, "--json"));
-  return ["--url", url, "--ca", cluster.info.ca, "--key-file", key];
+  return ["--url", cluster.info.nodes[0].admin, "--ca", cluster.info.ca, "--key-file", key];
 }
 
 const valuesOf = (queue) =>
@@ -982,11 +982,11 @@ test("forwarded dead letters are grouped, and return to their origin alone with 
   assert.equal(run("dlq", "purge", "dead", "--filter", "origin=w", "--yes").status, 2);
 
   const { messages } = ctl("msg", "search", "dead", "--filter", "origin=w,reason=nack");
-  const overWebSocket = using("operator", "*:manage", cluster.info.nodes[0].url);
+  const withKey = using("operator", "*:manage");
   assert.match(run("dlq", "get", "w", messages[4].id).stderr, /'msg get' on the queue that 'queue show w' names/);
   assert.match(ok("msg", "get", "dead", messages[4].id), /\ne\n?$/);
-  ok("dlq", "redrive", messages[4].id, "--queue", "w", ...overWebSocket);
-  assert.match(ok("dlq", "redrive", "w", "--count", "2", ...overWebSocket), /2 of 2 .* redriven to w/);
+  ok("dlq", "redrive", messages[4].id, "--queue", "w", ...withKey);
+  assert.match(ok("dlq", "redrive", "w", "--count", "2", ...withKey), /2 of 2 .* redriven to w/);
   for (const body of "eab") assert.equal(addressOf(await get(ch, "w")), `${body} jobs w.run`);
   assert.match(ok("dlq", "redrive", "dead", "--all"), /3 of 3 .*remaining: 1 dead \(their origin is gone.*--to/);
   assert.doesNotMatch(ok("queue", "show", "w"), /redrives 0/);
@@ -1081,9 +1081,9 @@ test("an expired message is no dead letter, and returns only if the operator nam
 test("a redrive that finds nothing says where to look", async () => {
   const ch = await declareOrigins("/", "w");
   await ch.assertQueue("plain");
-  const overWebSocket = using("seeker", "*:manage", cluster.info.nodes[0].url);
+  const withKey = using("seeker", "*:manage");
   for (const queue of ["plain", "w"])
-    for (const words of [["--all"], ["--count", "1"], ["--all", "--dry-run"], ["--all", ...overWebSocket]])
+    for (const words of [["--all"], ["--count", "1"], ["--all", "--dry-run"], ["--all", ...withKey]])
       assert.match(ok("dlq", "redrive", queue, ...words), /no dead letter matched.*'queue show'.*'queue list'/);
   await ch.deleteQueue("plain");
 });
@@ -1095,13 +1095,13 @@ async function bury(ch, queue) {
   await until(() => lengthOf(queue) === length);
 }
 
-test("a redrive over WebSocket finds a dead letter that no report counts", async () => {
+test("a redrive with an access key finds a dead letter that no report counts", async () => {
   const ch = await declareOrigins("/", "w");
-  const overWebSocket = using("remote", "*:manage", cluster.info.nodes[0].url);
+  const withKey = using("remote", "*:manage");
   for (const queue of ["w", "dead"]) {
     await fail(ch, "w", "a");
     await bury(ch, "dead");
-    assert.match(ok("dlq", "redrive", queue, "--all", ...overWebSocket), /1 of 1 /);
+    assert.match(ok("dlq", "redrive", queue, "--all", ...withKey), /1 of 1 /);
     await ch.purgeQueue("w");
     await ch.purgeQueue("dead");
   }
