@@ -37,7 +37,7 @@
  * of up to 1 MiB. memory_allows_unsent() admits larger messages. */
 #define MEMORY_POOLED_MAX_BYTES (LIMIT_LINK_UNSENT_BYTES + LIMIT_TEXT_MESSAGE_BYTES)
 /* A queue may have this much in flight, however little memory is left for publishes. */
-#define PREFETCH_MIN_BYTES (1u << 20)
+#define PREFETCH_MIN_BYTES      (1u << 20)
 
 struct broker;
 
