@@ -19,6 +19,8 @@
 #include "broker/delivery/roles.h"
 #include "broker/delivery/settle.h"
 #include "broker/delivery/throttle.h"
+#include "broker/tenant/disk_space.h"
+#include "queue/backlog/backlog.h"
 #include "queue/message/keys.h"
 #include "queue/message/message_history.h"
 #include "queue/message/origin.h"
@@ -475,11 +477,14 @@ in_flight_bytes(const struct queue *q)
            q->counts.in_flight;
 }
 
+/* Holding m back saves memory only if m can be paged out instead. */
 static bool
 would_take_reserve(const struct broker *b, const struct message *m)
 {
     return memory_is_at_reserve(b, m->fields.account, m->queue) &&
-           in_flight_bytes(m->queue) + m->body->size > PREFETCH_MIN_BYTES;
+           in_flight_bytes(m->queue) + m->body->size > PREFETCH_MIN_BYTES &&
+           b->pager.limits.budget_bytes > 0 && backlog_can_page_out(m) &&
+           disk_space_allows_page_out(b);
 }
 
 bool

@@ -222,10 +222,24 @@ has_old_lag(const struct binding *b)
     return false;
 }
 
+/* Messages stay on disk while those in flight leave publishers no more than their reserve. */
+static bool
+may_be_at_reserve(void)
+{
+    if (!model.has_paging || !model.may_lack_memory || model.prefetch_max_bytes == UNLIMITED)
+        return false;
+    EACH_OBJECT (q)
+        if (q->exists && count_in(q, IN_FLIGHT) > 0)
+            return true;
+    return false;
+}
+
 static void
 check_consumer(const struct consumer *consumer)
 {
     const struct object *q = consumer->queue;
+    if (may_be_at_reserve())
+        return;
     EACH_COPY (c, q) /* Reading past a message needs memory. */
         if (c->state == WAITING && !can_take(consumer, c) &&
             (model.has_shortage || (model.has_memory_limit && model.has_paging)))

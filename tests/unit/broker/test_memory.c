@@ -418,6 +418,21 @@ START_TEST(workers_with_one_job_each_can_publish_the_next)
 }
 END_TEST
 
+START_TEST(an_idle_worker_gets_a_job_that_cannot_be_paged_out)
+{
+    enum { BUSY_WORKERS = 5, JOB_BYTES = 1200000 };
+    begin_with(32 * JOB_BYTES, 0);
+    send_to("demo", BUSY_WORKERS, JOB_BYTES);
+    for (unsigned i = 0; i < BUSY_WORKERS; i++)
+        take(BY_LINK, "demo", i, 1);
+    while (tenant_send(w, "FLOOD", "quiet", JOB_BYTES, NULL) == 0)
+        tick(1);
+    take(BY_LINK, "quiet", BUSY_WORKERS, 1);
+    ck_assert_uint_eq(news_queue(&n, "demo")->counts.in_flight, BUSY_WORKERS);
+    ck_assert_uint_eq(news_queue(&n, "quiet")->counts.in_flight, 1);
+}
+END_TEST
+
 /* Publishes a short message that counts as counted_bytes, and returns the code. */
 static unsigned
 publish_counted(uint32_t counted_bytes)
@@ -897,6 +912,7 @@ suite_memory(void)
     tcase_add_test(tc, many_publishers_in_turn_leave_memory_for_page_in);
     tcase_add_loop_test(tc, messages_in_flight_leave_memory_to_publish_and_to_drain, 0, TAKERS);
     tcase_add_loop_test(tc, workers_with_one_job_each_can_publish_the_next, 0, 2);
+    tcase_add_test(tc, an_idle_worker_gets_a_job_that_cannot_be_paged_out);
     tcase_add_loop_test(tc, the_budget_limits_the_size_of_a_message, 0, 3);
     tcase_add_loop_test(tc, the_size_of_the_disk_limits_the_size_of_a_message, 0, 3);
     tcase_add_test(tc, a_long_poll_at_the_limit_is_not_repeated_at_once);
