@@ -344,7 +344,7 @@ declare_execute(struct broker *b, struct api_request *r)
 }
 
 void
-declare_adapt_import(struct broker *b, const struct queue *q)
+declare_adapt_import(struct broker *b, const struct queue *q, uint64_t export_ms)
 {
     char stored[STORED_NAME_BYTES + 1] = "";
     struct slice name =
@@ -357,10 +357,10 @@ declare_adapt_import(struct broker *b, const struct queue *q)
     broker_metadata_set_attribute(b, q, METADATA_EXCLUSIVE, slice_of(NULL, 0));
     broker_metadata_set_attribute(b, q, METADATA_CONNECTION, slice_of(NULL, 0));
     broker_metadata_set_attribute(b, q, METADATA_HAD_CONSUMER, slice_of(NULL, 0));
-    char now[24];
-    (void)snprintf(now, sizeof now, "%" PRIu64, b->clock.time_ms);
+    char time[24];
+    (void)snprintf(time, sizeof time, "%" PRIu64, max_u64(b->clock.time_ms, export_ms));
     broker_metadata_set_attribute(b, q, METADATA_IMPORTED_MS,
-                                  slice_from_text(queue_forwards(q) ? now : ""));
+                                  slice_from_text(queue_forwards(q) ? time : ""));
     /* Without its policy's dead-letter exchange, the queue would delete messages. */
     if (metadata_has(metadata_slice(q->metadata), METADATA_POLICY_NAME) ||
         metadata_has(metadata_slice(q->metadata), METADATA_OPERATOR_POLICY_NAME))

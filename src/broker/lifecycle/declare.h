@@ -46,7 +46,9 @@ enum failure declare_prepare(struct broker *b,
                              bool has_dead_letter_queue,
                              struct bytes *ret_map) MUST_USE;
 
-/* Adapts the declaration of a queue that an import has just created, possibly under a new name. */
-void declare_adapt_import(struct broker *b, const struct queue *q);
+/* Adapts the declaration of a queue that an import has just created, possibly under a new name.
+ * export_ms is the time of the export, with the same shift as the times of the messages. It is in the
+ * future if the source's clock is ahead. */
+void declare_adapt_import(struct broker *b, const struct queue *q, uint64_t export_ms);
 
 #endif

@@ -299,7 +299,7 @@ begin_queue(struct import *x, const struct import_header *header, int index, uin
                                     .queue = q->number});
     audit_creation(b, q);
     store_metadata(b, q, from->metadata, shift_ms);
-    declare_adapt_import(b, q);
+    declare_adapt_import(b, q, header->time_ms + shift_ms);
     broker_metadata_set_attribute(b, q, METADATA_ROUTE_CREATOR,
                                   metadata_attribute(from->metadata, METADATA_ROUTE_CREATOR));
     forward_all(b, leader_queue_use(q)); /* The pass waits for the end of the import. */

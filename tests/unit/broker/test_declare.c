@@ -398,7 +398,7 @@ START_TEST(a_new_leader_knows_whether_an_auto_delete_queue_had_a_consumer)
     declare("q", AUTO_DELETE);
     log_in(CONSUMER, _i == 0 ? LINK_IS_PASSIVE : 0);
     if (_i == 2)
-        declare_adapt_import(w.b, find("q"));
+        declare_adapt_import(w.b, find("q"), 0);
     result();
     change_leader();
     after(1000);

@@ -9,6 +9,7 @@
 #include "broker/operator/import.h"
 #include "broker/topic/backfill.h"
 #include "broker/topic/fanout.h"
+#include "queue/forward_fields.h"
 #include "queue/message/producer.h"
 #include "queue/metadata.h"
 #include "queue/record/format_version.h"
@@ -31,6 +32,7 @@ struct stream {
     bool is_dedicated;
     const struct uuid *move;
     struct slice metadata;
+    uint64_t time_ms; /* The time of the export, or 0 for PAST_MS. */
     uint64_t time_offset_ms;
     struct import_past_offset past_offset;
 };
@@ -68,9 +70,9 @@ teardown(void)
 static void
 begin_named(struct stream *s, const char *name, const char *dead_letter_queue, uint64_t messages)
 {
-    struct import_header header = {FORMAT_VERSION_FIRST, .time_ms = PAST_MS,
-                                   .time_offset_ms = s->time_offset_ms,
-                                   .past_offset = s->past_offset, .count = 1};
+    struct import_header header = {
+        FORMAT_VERSION_FIRST, .time_ms = s->time_ms != 0 ? s->time_ms : PAST_MS,
+        .time_offset_ms = s->time_offset_ms, .past_offset = s->past_offset, .count = 1};
     struct import_queue *q = &header.queues[0];
     struct queue_spec spec;
     struct bytes out = {0};
@@ -236,6 +238,24 @@ START_TEST(only_a_move_keeps_the_lease_number_which_can_wrap_around)
     ck_assert(_i == 1 ? handle.lease == 1 : handle.lease > 1u << 30 && handle.lease <= 1u << 31);
     ck_assert_uint_eq(delete_message(w, &handle), 0);
     ck_assert_uint_eq(world_queue(w)->counts.messages, 0);
+}
+END_TEST
+
+/* Unroutable dead letters are kept if they were received until METADATA_IMPORTED_MS. */
+START_TEST(an_import_protects_the_last_messages_of_a_source_whose_clock_is_ahead)
+{
+    struct bytes map = {0};
+    metadata_put(&map, &(struct metadata_entry){METADATA_ATTRIBUTE,
+                                                slice_from_text(METADATA_FORWARD_EXCHANGE),
+                                                slice_from_text("later")});
+    queue.metadata = slice_of(map.data, map.size);
+    queue.time_ms = _i == 0 ? PAST_MS : w->b->clock.time_ms + 5000;
+    const uint64_t until_ms = _i == 0 ? w->b->clock.time_ms : queue.time_ms;
+    begin(&queue, 0);
+    finish(&queue);
+    ck_assert_uint_eq(
+        metadata_number(metadata_slice(world_queue(w)->metadata), METADATA_IMPORTED_MS), until_ms);
+    bytes_fini(&map);
 }
 END_TEST
 
@@ -998,6 +1018,8 @@ suite_import(void)
     tcase_add_test(tc, a_past_offset_cannot_end_in_the_future);
     tcase_add_loop_test(tc, an_imported_archive_does_not_age_by_its_time_offset, 0, 2);
     tcase_add_loop_test(tc, only_a_move_keeps_the_lease_number_which_can_wrap_around, 0, 2);
+    tcase_add_loop_test(tc, an_import_protects_the_last_messages_of_a_source_whose_clock_is_ahead,
+                        0, 2);
     tcase_add_test(tc, dead_letters_with_one_id_from_two_missing_queues_both_return);
     tcase_add_test(tc, many_messages_with_one_id_do_not_get_consecutive_ids);
     tcase_add_loop_test(tc, the_note_about_an_unusable_dead_letter_queue_gives_the_reason, 0, 4);
