@@ -72,7 +72,7 @@ queue_replay(struct state *s,
     struct message_position position =
         message_waiting_position(m, publish->order, ready_ms > now_ms ? ready_ms : now_ms);
     position_enter(&position, &m->fields, q);
-    position_renew(&position, &m->fields, position.ready_ms);
+    position_renew_delayed(&position, &m->fields, now_ms, position.ready_ms);
     /* A search for the receipt handle of an earlier copy finds only messages with a number. */
     position.delivery.lease = lease_number_first(q, publish->order);
     message_move(s, m, &position, NULL);
@@ -206,7 +206,7 @@ message_redrive(
     position.delivery.retries = 0;
     position.delivery.shared_losses = position.delivery.solo_losses = 0;
     position.delivery.excused = 0;
-    position_renew(&position, &m->fields, ready_ms);
+    position_renew_delayed(&position, &m->fields, now_ms, ready_ms);
     position_enter(&position, &m->fields, to);
     if (to != m->queue) {
         position.has_outcome = true;

@@ -295,8 +295,8 @@ subscription_put_copy(struct bytes *out,
     position_enter(&position, &copy.fields, sub->queue);
     message_fields_set_level(&copy.fields, position.priority);
     if (copy.fields.is_replayed)
-        position_renew(&position, &copy.fields,
-                       max_u64(message_fields_ready_ms(&copy.fields), now_ms));
+        position_renew_delayed(&position, &copy.fields, now_ms,
+                               max_u64(message_fields_ready_ms(&copy.fields), now_ms));
     struct message m = {
         .queue = sub->queue,
         .id = copy.id,

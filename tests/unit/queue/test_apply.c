@@ -62,6 +62,19 @@ START_TEST(a_published_message_waits_with_its_body_and_key)
 }
 END_TEST
 
+/* The entry selects the message-ttl-ms of a policy. */
+START_TEST(a_delayed_message_enters_a_queue_when_it_is_moved)
+{
+    struct queue *to = rig_queue(&rig, "to", 10);
+    struct message *m = rig_publish(&rig, q, 1, "Hello");
+    const uint64_t moved_ms = m->fields.received_ms + 2000, due_ms = moved_ms + 3600000;
+    message_reschedule(rig.a, m, due_ms);
+    message_redrive(rig.a, m, to, to->next_order, moved_ms);
+    ck_assert_uint_eq(message_entered_ms(m), moved_ms);
+    ck_assert_uint_eq(message_waiting_since_ms(m), due_ms);
+}
+END_TEST
+
 START_TEST(an_assigned_message_counts_a_delivery_and_marks_its_session)
 {
     struct message *m = rig_publish(&rig, q, 1, "x");
@@ -404,6 +417,7 @@ suite_apply(void)
     TCase *tc = tcase_create("apply");
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, a_published_message_waits_with_its_body_and_key);
+    tcase_add_test(tc, a_delayed_message_enters_a_queue_when_it_is_moved);
     tcase_add_test(tc, an_assigned_message_counts_a_delivery_and_marks_its_session);
     tcase_add_test(tc, a_dead_letter_leaves_the_queue_and_can_be_redriven);
     tcase_add_test(tc, ending_a_session_requeues_durable_messages_first);
