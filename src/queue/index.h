@@ -106,22 +106,25 @@ clock_secs(const struct message_fields *f, uint64_t at_ms)
 {
     return (uint32_t)clamp_u64((excess_u64(at_ms, f->received_ms) + 999) / 1000, 1, UINT32_MAX);
 }
-/* Sets the due time, from which the retention period and message-ttl-ms count. A time to live
- * continues, or starts no later than that time. */
+/* Sets the due time, from which the retention period and message-ttl-ms count, and restarts the time
+ * to live. */
+static inline void
+position_renew(struct message_position *position, const struct message_fields *f, uint64_t due_ms)
+{
+    struct delivery_info *d = &position->delivery;
+    d->renewed_secs = d->postponed_secs = clock_secs(f, due_ms);
+    uint64_t rounded_ms = f->received_ms + (uint64_t)1000 * d->renewed_secs;
+    d->renewed_rounding_ms = min_u64(excess_u64(rounded_ms, due_ms), 1000) & 0x3ff;
+}
+/* Works like position_renew(), but a time to live continues, or starts no later than due_ms. */
 static inline void
 position_postpone(struct message_position *position,
                   const struct message_fields *f,
                   uint64_t due_ms)
 {
-    struct delivery_info *d = &position->delivery;
-    d->postponed_secs = clock_secs(f, due_ms);
-    d->renewed_secs = (uint32_t)min_u64(d->renewed_secs, d->postponed_secs);
-}
-/* Works like position_postpone(), but also restarts the time to live. */
-static inline void
-position_renew(struct message_position *position, const struct message_fields *f, uint64_t due_ms)
-{
-    position->delivery.renewed_secs = position->delivery.postponed_secs = clock_secs(f, due_ms);
+    position->delivery.postponed_secs = clock_secs(f, due_ms);
+    if (position->delivery.postponed_secs < position->delivery.renewed_secs)
+        position_renew(position, f, due_ms);
 }
 /* Works like position_renew() for a message that enters a queue at now_ms and is due at due_ms. A
  * time to live of the kind TTL_TOTAL must not run during the delay, so such a message counts as

@@ -56,11 +56,13 @@ struct delivery_info {
     /* The number of failed deliveries that count towards max-deliveries=auto, up to
      * LIMIT_RETRIES. It restarts at 0 in a dead-letter queue and after a redrive. */
     uint16_t retries;
+    uint16_t
+        renewed_rounding_ms : 10; /* What the rounding has added to renewed_secs, up to 1000. */
     /* True if the message is leased, and an earlier message with the same ordered key has
      * failed during this lease. If the lease ends without a delete, the delivery does not
      * count (queue/message/requeue.c). In a waiting message, true if its last lease was not counted
      * because it seemed to have reached no client. */
-    bool is_blocked;
+    bool is_blocked : 1;
     /* The number of deliveries that were lost with their consumer (broker/delivery/isolation.h), up
      * to UINT8_MAX. A loss is shared if the consumer had other messages too. Both counts restart at
      * 0 when a consumer returns the message, in a dead-letter queue and after a redrive. */
@@ -662,8 +664,9 @@ message_waiting_since_ms(const struct message *m)
 static inline uint64_t
 message_entered_ms(const struct message *m)
 {
-    return m->delivery.renewed_secs == 0 ? m->fields.received_ms
-                                         : min_u64(message_renewed_ms(m), m->ready_ms);
+    return m->delivery.renewed_secs == 0
+               ? m->fields.received_ms
+               : min_u64(message_renewed_ms(m) - m->delivery.renewed_rounding_ms, m->ready_ms);
 }
 
 /* Returns true if the message has a time to live and is not in a dead-letter queue. */

@@ -24,7 +24,7 @@
 /* Upper bounds on the encoded sizes of a message's optional fields (without the attributes
  * and the envelope themselves), of its delivery details, and of the parts of its history. */
 #define OPTIONAL_FIELDS_BYTES (BLOCK_HEADERS_BYTES LATE_FIELDS(FIELD_BYTES))
-#define DELIVERY_BYTES        34
+#define DELIVERY_BYTES        36
 #define HISTORY_HEADER_BYTES  5
 #define HISTORY_EVENT_BYTES   17
 

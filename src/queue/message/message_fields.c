@@ -539,6 +539,8 @@ snapshot_delivery_put(struct bytes *out, const struct message *m)
         bytes_put_u8(out, m->delivery.excused);
     if (m->delivery.postponed_secs != 0)
         bytes_put_u32(out, m->delivery.postponed_secs);
+    if (m->delivery.postponed_secs != 0 && m->delivery.renewed_rounding_ms != 0)
+        bytes_put_u16(out, m->delivery.renewed_rounding_ms);
 }
 
 void
@@ -563,7 +565,10 @@ snapshot_delivery_get(struct reader *r, struct message *m)
         m->delivery.excused = read_u8(r);
     if (reader_left(r) > 0)
         m->delivery.postponed_secs = read_u32(r);
-    if (m->delivery.deliveries_before > m->deliveries || (flags & ~DELIVERY_FLAGS) != 0)
+    const uint64_t rounding_ms = reader_left(r) > 0 ? read_u16(r) : 0;
+    m->delivery.renewed_rounding_ms = rounding_ms & 0x3ff;
+    if (m->delivery.deliveries_before > m->deliveries || (flags & ~DELIVERY_FLAGS) != 0 ||
+        rounding_ms > (m->delivery.renewed_secs != 0 && m->delivery.postponed_secs != 0 ? 1000 : 0))
         r->bad = true;
 }
 
@@ -608,7 +613,8 @@ digest_message(const struct message *m)
         h = digest_mix(digest_mix(h, m->delivery.first_ms), m->delivery.deliveries_before);
         h = digest_mix(h, (uint64_t)m->delivery.lease << 32 ^ m->delivery.source_queue);
         if (m->delivery.renewed_secs != 0)
-            h = digest_mix(h, m->delivery.renewed_secs);
+            h = digest_mix(h, (uint64_t)m->delivery.renewed_rounding_ms << 32 |
+                                  m->delivery.renewed_secs);
         if (m->delivery.postponed_secs != 0)
             h = digest_mix(h, (uint64_t)m->delivery.postponed_secs << 32);
         if (has_failure_details(&m->delivery))

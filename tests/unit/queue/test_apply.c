@@ -3,6 +3,7 @@
 #include "queue/state.h"
 
 #include "queue/message/dedup.h"
+#include "queue/message/message_fields.h"
 #include "queue/message/message_history.h"
 #include "queue/message/waiting.h"
 #include "rig.h"
@@ -72,6 +73,26 @@ START_TEST(a_delayed_message_enters_a_queue_when_it_is_moved)
     message_redrive(rig.a, m, to, to->next_order, moved_ms);
     ck_assert_uint_eq(message_entered_ms(m), moved_ms);
     ck_assert_uint_eq(message_waiting_since_ms(m), due_ms);
+}
+END_TEST
+
+START_TEST(the_time_of_a_move_is_exact_after_a_later_ready_time_and_in_a_snapshot)
+{
+    struct queue *to = rig_queue(&rig, "to", 10);
+    struct message *m = rig_publish(&rig, q, 1, "Hello");
+    const uint64_t moved_ms = m->fields.received_ms + (uint64_t[]){0, 1, 999, 1000, 2300}[_i];
+    message_redrive(rig.a, m, to, to->next_order, moved_ms);
+    ck_assert_uint_eq(message_entered_ms(m), moved_ms);
+    message_reschedule(rig.a, m, moved_ms + 5000);
+    ck_assert_uint_eq(message_entered_ms(m), moved_ms);
+    struct bytes frame = {0};
+    struct message loaded = {.fields = m->fields, .ready_ms = m->ready_ms};
+    snapshot_delivery_put(&frame, m);
+    struct reader r = reader_of(slice_of(frame.data, frame.size));
+    snapshot_delivery_get(&r, &loaded);
+    ck_assert(reader_done(&r));
+    ck_assert_uint_eq(message_entered_ms(&loaded), moved_ms);
+    bytes_fini(&frame);
 }
 END_TEST
 
@@ -418,6 +439,8 @@ suite_apply(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, a_published_message_waits_with_its_body_and_key);
     tcase_add_test(tc, a_delayed_message_enters_a_queue_when_it_is_moved);
+    tcase_add_loop_test(tc, the_time_of_a_move_is_exact_after_a_later_ready_time_and_in_a_snapshot,
+                        0, 5);
     tcase_add_test(tc, an_assigned_message_counts_a_delivery_and_marks_its_session);
     tcase_add_test(tc, a_dead_letter_leaves_the_queue_and_can_be_redriven);
     tcase_add_test(tc, ending_a_session_requeues_durable_messages_first);
