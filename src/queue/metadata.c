@@ -26,7 +26,8 @@ metadata_is_valid(struct slice map)
     struct reader r = reader_of(map);
     struct metadata_entry previous = {.kind = METADATA_ATTRIBUTE};
     struct metadata_entry entry;
-    size_t max_bytes = METADATA_BYTES + METADATA_GRANT_BYTES + METADATA_LEFT_IN_BYTES;
+    size_t max_bytes =
+        METADATA_BYTES + METADATA_RESERVE_BYTES + METADATA_GRANT_BYTES + METADATA_LEFT_IN_BYTES;
     while (metadata_next(&r, &entry)) {
         if (metadata_compare(&previous, &entry) >= 0 || !utf8_is_valid(entry.name) ||
             !utf8_is_valid(entry.value))

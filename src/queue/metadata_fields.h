@@ -23,6 +23,8 @@
 #include "base/reserved_name.h"
 
 #define METADATA_BYTES            (96u << 10) /* The maximum size of an encoded map. */
+/* The broker may exceed METADATA_BYTES by this much for the attributes of policies and imports. */
+#define METADATA_RESERVE_BYTES    4096
 #define METADATA_NAME_BYTES       512
 #define METADATA_TAGS             50  /* The maximum number of tags in a map. */
 #define METADATA_CHANGES          256 /* The maximum number of changes in a list. */

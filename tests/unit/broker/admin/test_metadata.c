@@ -169,6 +169,21 @@ START_TEST(bookmarks_do_not_use_the_reserve_for_former_dead_letter_queues)
 }
 END_TEST
 
+START_TEST(full_metadata_leaves_space_for_the_attributes_of_the_broker)
+{
+    static char large[METADATA_BYTES - 100];
+    const struct queue *q = world_queue(&w);
+    memset(large, 'x', sizeof large - 1);
+    ck_assert_uint_eq(change_demo(METADATA_SET, "Policy", large), 0);
+    broker_metadata_set_attribute(w.b, q, METADATA_LEFT_IN,
+                                  slice_of(large, METADATA_LEFT_IN_BYTES));
+    broker_metadata_set_attribute(w.b, q, METADATA_POLICY_NAME, slice_of(large, 3000));
+    world_commit(&w);
+    struct slice replicated = metadata_slice(state_queue(w.other, q->number)->metadata);
+    ck_assert_uint_eq(metadata_attribute(replicated, METADATA_POLICY_NAME).size, 3000);
+}
+END_TEST
+
 START_TEST(a_repeated_creation_must_agree_with_the_metadata)
 {
     for (int i = 0; i < 2; i++) {
@@ -329,7 +344,8 @@ END_TEST
 /* An import can bring such a map. The new creator has a longer id. */
 START_TEST(the_creator_can_change_in_the_largest_metadata)
 {
-    static char text[METADATA_BYTES + METADATA_GRANT_BYTES + METADATA_LEFT_IN_BYTES];
+    static char text[METADATA_BYTES + METADATA_RESERVE_BYTES + METADATA_GRANT_BYTES +
+                     METADATA_LEFT_IN_BYTES];
     struct bytes map = {0};
     memset(text, 'x', sizeof text);
     metadata_put(&map, &(struct metadata_entry){METADATA_ATTRIBUTE,
@@ -361,6 +377,7 @@ suite_metadata(void)
     tcase_add_test(tc, entries_are_added_replaced_and_removed);
     tcase_add_test(tc, a_rejected_request_changes_neither_settings_nor_metadata);
     tcase_add_test(tc, bookmarks_do_not_use_the_reserve_for_former_dead_letter_queues);
+    tcase_add_test(tc, full_metadata_leaves_space_for_the_attributes_of_the_broker);
     tcase_add_test(tc, a_repeated_creation_must_agree_with_the_metadata);
     tcase_add_test(tc, statements_are_added_to_the_policy_and_removed_from_it);
     tcase_add_test(tc, the_redrive_allow_policy_restricts_new_source_queues);
