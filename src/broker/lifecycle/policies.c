@@ -396,12 +396,22 @@ policies_visit_matches(struct broker *b,
     const struct stored_policy *p =
         now != NULL ? now : policy_find(b->state, f->kind, f->host, f->name);
     const uint64_t end_steps = work_turn_steps(b) + WORK_TURN_STEPS;
-    const struct queue *q = state_queue_from(b->state, slice_from_text(""), false);
-    for (; q != NULL && work_turn_steps(b) < end_steps; q = state_queue_next(q)) {
-        work_charge(b, WORK_VISIT_STEPS);
-        if (is_in_host(q, f->host) && policy_selects(p, q))
-            match_cb(ctx, q);
+    bool is_complete = true;
+    /* The empty prefix of the default host also covers its exchanges. */
+    for (int is_topic = 0; is_topic <= (f->host.size > 0); is_topic++) {
+        char prefix[STORED_NAME_BYTES + 1];
+        const struct queue *q = state_queue_from(
+            b->state, virtual_host_join(f->host, slice_from_text(""), is_topic, prefix), false);
+        for (; q != NULL && slice_begins_with(slice_from_text(q->name), prefix);
+             q = state_queue_next(q)) {
+            is_complete = work_turn_steps(b) < end_steps;
+            if (!is_complete)
+                break;
+            work_charge(b, WORK_VISIT_STEPS);
+            if (is_in_host(q, f->host) && policy_selects(p, q))
+                match_cb(ctx, q);
+        }
     }
     policy_free(now);
-    return q == NULL;
+    return is_complete;
 }

@@ -7,6 +7,7 @@
 #include "broker/core/internal.h"
 #include "broker/lifecycle/access_keys.h"
 #include "broker/lifecycle/declare.h"
+#include "broker/lifecycle/policies.h"
 #include "queue/events.h"
 #include "queue/tenant/access.h"
 #include "rpc/declaration.h"
@@ -428,6 +429,29 @@ START_TEST(a_queue_expires_after_its_last_use)
 }
 END_TEST
 
+static void
+count_match_cb(void *ctx, const struct queue *q)
+{
+    (void)q;
+    ++*(unsigned *)ctx;
+}
+
+START_TEST(the_dry_run_of_a_policy_does_not_visit_the_queues_of_other_hosts)
+{
+    struct record_policy policy = {
+        .name = TEXT("p"), .pattern = TEXT("^q"), .definition = TEXT("{\"max-length\":1}")};
+    unsigned count = 0;
+    ck_assert_uint_eq(declare("q", PLAIN), 0);
+    ck_assert(policies_visit_matches(w.b, &policy, count_match_cb, &count));
+    ck_assert_uint_eq(count, 1);
+    policy.host = TEXT("shop");
+    const uint64_t steps = work_turn_steps(w.b);
+    ck_assert(policies_visit_matches(w.b, &policy, count_match_cb, &count));
+    ck_assert_uint_eq(count, 1);
+    ck_assert_uint_eq(work_turn_steps(w.b), steps);
+}
+END_TEST
+
 START_TEST(a_queue_with_a_long_expiry_is_not_transient)
 {
     declare("q", with("x-expires", 3600000 + 1, NULL));
@@ -547,6 +571,7 @@ suite_declare(void)
     tcase_add_test(tc, a_client_of_a_lost_leader_gets_its_exclusive_name_again);
     tcase_add_loop_test(tc, a_new_leader_knows_whether_an_auto_delete_queue_had_a_consumer, 0, 3);
     tcase_add_test(tc, a_queue_expires_after_its_last_use);
+    tcase_add_test(tc, the_dry_run_of_a_policy_does_not_visit_the_queues_of_other_hosts);
     tcase_add_test(tc, a_queue_with_a_long_expiry_is_not_transient);
     tcase_add_test(tc, concurrent_purges_count_the_backlog_and_spare_messages_in_flight);
     tcase_add_test(tc, a_queue_with_a_backlog_can_be_deleted_and_declared_at_once);
