@@ -349,6 +349,10 @@ watch_change(const struct copy *c, const struct observation *o)
         (o->type == SAW_DEATH || (o->type == SAW_DEPARTURE && o->removal != LEFT_ACKED)))
         compare_end_if(q->settings[KEY_MODE] == ORDERED && trims(q) && is_unsorted(q),
                        "the head of an ordered queue depends on paging");
+    /* A queue keeps an imported message whose dead-letter route leads nowhere, and deletes any other. */
+    compare_end_if(o->type == SAW_DEATH && c->has_migrated &&
+                       (o->death == DIED_EXPIRED || o->death == DIED_DROPPED),
+                   "a migrated message is never deleted for lack of a route");
     if (o->type == SAW_DEATH)
         watch_death(q, o);
     if (o->type == SAW_DEATH && count_in(q, DEAD) == 0)
