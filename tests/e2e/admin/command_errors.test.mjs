@@ -85,7 +85,7 @@ test("key rotate --keep works on a key that was restored without its secret", as
 
 test("every command survives names and ids that do not exist", async () => {
   const { commands } = (await send(["command", "list"])).json;
-  assert.ok(commands.includes("queue pause NAME"));
+  assert.ok(commands.includes("queue pause NAME [--vhost HOST]"));
   for (const usage of commands.filter((line) => !/^(queue|topic|key) create /.test(line)))
     for (const value of ["no-such-name", "0190b6f0-0000-7000-8000-000000000000", "99999"])
       for (const argv of argumentLists(usage, value)) await send(argv);

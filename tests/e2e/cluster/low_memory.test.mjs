@@ -11,6 +11,9 @@ const LOW_KIB = 64 << 10;
 const BODY_BYTES = 60000;
 const COUNT = 900;
 const LIMITED = 'ulimit -s 1024 && ulimit -d "$0" && exec "$@"';
+// At any time, the kernel may merge a sparse heap into huge pages, which adds 10 MiB. The option 41 is PR_SET_THP_DISABLE.
+const WITHOUT_HUGE_PAGES =
+  "import ctypes, os, sys; ctypes.CDLL(None).prctl(41, 1, 0, 0, 0); os.execv(sys.argv[1], sys.argv[1:])";
 
 function publish(cluster, node) {
   printed(
@@ -88,7 +91,8 @@ test("a node without a backlog on disk releases the memory in which it has read 
   publish(cluster, 1);
   cluster.ctl(1, "msg", "purge", "--queue", "demo", "--yes");
   cluster.run("kill", "1");
-  cluster.run("start", "1");
+  const start = [join(root, "deploy", "local-cluster"), "start", "1", "--dir", cluster.dir];
+  execFileSync("/usr/bin/python3", ["-c", WITHOUT_HUGE_PAGES, ...start], { timeout: 60000 });
   await cluster.waitLeader();
   await until(() => heapKiB() < before + 8192);
 });
