@@ -1,11 +1,14 @@
 /* Compares what a queue deletes before and after a change. */
 #include "broker/operator/deletion_warning.h"
 
+#include "base/mem.h"
 #include "broker/core/dead_letters.h"
 #include "queue/forward_fields.h"
 #include "queue/message/requeue.h"
 #include "queue/metadata.h"
 #include "queue/topic/subscription.h"
+
+#include <string.h>
 
 /* Returns true if `values` lowers a setting for which 0 sets no limit. */
 static bool
@@ -79,24 +82,37 @@ limit_warning(const struct queue *q, const uint64_t *values, struct blob *metada
     return NULL;
 }
 
-/* Returns a warning about the changes that delete nothing at once. */
+/* Returns a warning about the changes that delete nothing at once. `changed` is q after them. */
 static const char *
-later_warning(const struct queue *q, const uint64_t *values, struct blob *metadata)
+compare_rules(const struct queue *q, const struct queue *changed)
 {
-    struct queue changed = *q;
-    changed.settings = values;
-    changed.metadata = metadata;
+    const uint64_t *values = changed->settings;
     if (q->counts.messages - q->counts.dead + queue_lag(q->state, q) == 0)
         return NULL;
-    if (deletes(&changed, DEAD_ATTEMPTS) &&
+    if (deletes(changed, DEAD_ATTEMPTS) &&
         (!deletes(q, DEAD_ATTEMPTS) || lowers_delivery_limit(q, values)))
         return "pending messages that reach the delivery limit will be deleted";
-    if (deletes(&changed, DEAD_NACK) && !deletes(q, DEAD_NACK))
+    if (deletes(changed, DEAD_NACK) && !deletes(q, DEAD_NACK))
         return "pending messages that a consumer rejects will be deleted";
     if (values[SETTING_MESSAGE_TTL_MS] < q->settings[SETTING_MESSAGE_TTL_MS])
         return "pending messages keep their time to live, and later ones expire sooner once those "
                "are gone";
     return NULL;
+}
+
+static const char *
+later_warning(const struct queue *q, const uint64_t *values, struct blob *metadata)
+{
+    /* The copy needs the name too, which has the virtual host of the dead-letter route. */
+    size_t name_size = strlen(q->name) + 1;
+    struct queue *changed = mem_alloc(sizeof *q + name_size);
+    *changed = *q;
+    memcpy(changed->name, q->name, name_size);
+    changed->settings = values;
+    changed->metadata = metadata;
+    const char *warning = compare_rules(q, changed);
+    mem_free(changed);
+    return warning;
 }
 
 /* A busy queue is empty for most of the time, so these warnings do not depend on its messages. */
