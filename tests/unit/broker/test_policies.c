@@ -1,5 +1,6 @@
 /* Tests which values policies give to a queue, and how a change reaches many queues. RabbitMQ 4.2 gives
  * the same values. */
+#include "base/mem.h"
 #include "broker/lifecycle/policies.h"
 #include "broker/operator/deletion_warning.h"
 #include "queue/policy.h"
@@ -239,10 +240,12 @@ START_TEST(a_queue_with_only_dead_letters_is_warned_about_when_it_loses_its_exch
     struct blob *declared = blob_get(named("q")->metadata);
     set_policy("p", (struct sample){.keys = "'dead-letter-exchange':'x'"});
     finish_pass();
-    struct queue holder = *named("q");
-    holder.counts.messages = holder.counts.dead = 1;
-    ck_assert_ptr_null(deletion_warning(&holder, holder.settings, holder.metadata));
-    ck_assert_ptr_nonnull(deletion_warning(&holder, holder.settings, declared));
+    struct queue *holder = mem_alloc(sizeof *holder + sizeof "q");
+    memcpy(holder, named("q"), offsetof(struct queue, name) + sizeof "q");
+    holder->counts.messages = holder->counts.dead = 1;
+    ck_assert_ptr_null(deletion_warning(holder, holder->settings, holder->metadata));
+    ck_assert_ptr_nonnull(deletion_warning(holder, holder->settings, declared));
+    mem_free(holder);
     blob_put(declared);
 }
 END_TEST
