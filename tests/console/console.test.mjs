@@ -793,14 +793,14 @@ describe("the console", () => {
     t.after(closeAll);
     for (const vhost of ["/", "east", "west.eu"]) {
       const channel = await openChannel(await connect(served.amqp, { vhost }));
-      await channel.assertQueue("parcels");
+      await channel.assertQueue("packets");
       await channel.assertExchange("routes", "direct");
     }
     const menu = page.getByRole("combobox", { name: "Virtual host" });
-    await tab.visit("queues", "parcels Virtual host west.eu");
+    await tab.visit("queues", "packets Virtual host west.eu");
     await tab.examineIfFull("hosts");
     await menu.selectOption("east");
-    await until(async () => (await tab.link("parcels").count()) === 1, WAIT_MS);
+    await until(async () => (await tab.link("packets").count()) === 1, WAIT_MS);
     await tab.click("New queue");
     await tab.fill({ Name: "letters" });
     await tab.examineIfFull("new-queue-in-host");
@@ -812,7 +812,7 @@ describe("the console", () => {
     assert.equal(await tab.link("routes").count(), 1);
     await tab.examineIfFull("one-host");
     await menu.selectOption("");
-    await tab.visit("queue/east~parcels", "Virtual host east");
+    await tab.visit("queue/east~packets", "Virtual host east");
     assert.doesNotMatch(await page.locator("main .title").innerText(), /~/);
   });
 

@@ -160,7 +160,7 @@ test("a direct reply address works only in its host", async () => {
     await publish(outsider, "", replyTo, "forged");
     await publish(outsider, "", "near", "forged", { CC: [replyTo] });
   }
-  await assert.rejects(publish(await channel("rpc", keyFor("stranger", "~*:publish")), "", replyTo, "forged"));
+  await assert.rejects(publish(await channel("rpc", keyFor("forger", "~*:publish")), "", replyTo, "forged"));
   await publish(server, "", replyTo, "answer");
   assert.equal(`${(await replies.take())[0].content}`, "answer");
 });

@@ -198,8 +198,8 @@ test("L3 L4 tasks require manage on the subscription, and the topic's administra
     assert.doesNotMatch(await audit("l4-topic", login), /vendor/);
   }
   assert.equal((await owner.ask({ cmd: "replay cancel", id: tasks[0] })).code, 660);
-  const stranger = await t.withKey("stranger", "demo:publish,inspect,manage");
-  assert.equal((await stranger.ask({ cmd: "replay show", id: tasks[0] })).code, 607);
+  const outsider = await t.withKey("outsider", "demo:publish,inspect,manage");
+  assert.equal((await outsider.ask({ cmd: "replay show", id: tasks[0] })).code, 607);
   assert.equal((await owner.ask({ cmd: "subscription pause", name: "l4" })).result.state, "paused");
   assert.equal((await vendor.ask({ cmd: "replay start", subscription: "l4", from: "1h ago" })).code, 637);
 });
