@@ -9,6 +9,7 @@ import os
 import re
 import subprocess
 import sys
+import tempfile
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 os.chdir(ROOT)
@@ -17,22 +18,14 @@ NOT_CODE = re.compile(r"""//[^\n]*|/\*.*?(?:\*/|\Z)|"(?:[^"\\\n]|\\.)*["\n]|'(?:
 
 def files(*directories, ends=()):
     """Returns the files below the directories that git tracks or does not ignore."""
-    if os.path.exists(".git"):
-        git = subprocess.run(
-            ["git", "ls-files", "-co", "--exclude-standard", "-z", "--", *directories],
-            stdout=subprocess.PIPE,
-            check=True,
-        )
-        names = git.stdout.decode().split("\0")
-    else:  # An unpacked release.
-        names = [
-            os.path.join(d, f)
-            for top in directories or ["."]
-            for d, _, fs in os.walk(top)
-            for f in fs
-            if "/build" not in d and "node_modules" not in d
-        ]
-        names = [n.removeprefix("./") for n in names]
+    with tempfile.TemporaryDirectory() as empty:
+        git = ["git"]
+        if not os.path.exists(".git"):
+            # A copy of the sources borrows an empty repository, so that git still applies .gitignore.
+            subprocess.run(["git", "init", "--quiet", "--bare", empty], check=True)
+            git += [f"--git-dir={empty}", "--work-tree=."]
+        listing = subprocess.check_output([*git, "ls-files", "-co", "--exclude-standard", "-z", "--", *directories])
+    names = listing.decode().split("\0")
     return sorted({n for n in names if n and os.path.isfile(n) and (not ends or n.endswith(tuple(ends)))})
 
 
