@@ -1,13 +1,8 @@
 // Follows every lesson of docs/tutorial in both languages, and compares the output with that on the page.
 import assert from "node:assert/strict";
-import { readdirSync } from "node:fs";
 import { describe, test } from "node:test";
-import { freeBase, root } from "../lib/harness.mjs";
-import { Reader } from "../lib/transcript.mjs";
-
-const LESSONS = readdirSync(`${root}/docs/tutorial`)
-  .filter((name) => /^\d-/.test(name))
-  .sort();
+import { freeBase } from "../lib/harness.mjs";
+import { LESSONS, Reader } from "../lib/transcript.mjs";
 
 const basePorts = new Set();
 while (basePorts.size < 2) basePorts.add(await freeBase());
@@ -21,7 +16,6 @@ describe("the lessons print what the tutorial shows", { concurrency: true }, () 
       await reader.startDevNode();
       // A busy machine must not cause further elections in the cluster of the failover lesson.
       const up = `local-cluster up --base-port ${[...basePorts][i]} --set election-timeout-ms=4000`;
-      for (const lesson of LESSONS)
-        await reader.follow(`docs/tutorial/${lesson}`, (command) => command.replace("local-cluster up", up));
+      for (const lesson of LESSONS) await reader.follow(lesson, (command) => command.replace("local-cluster up", up));
     });
 });

@@ -13,11 +13,17 @@
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempSync, readFileSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
 import { program, root, until } from "./harness.mjs";
+
+/** The paths of the tutorial's lessons, in order. */
+export const LESSONS = readdirSync(join(root, "docs/tutorial"))
+  .filter((name) => /^\d-/.test(name))
+  .sort()
+  .map((name) => `docs/tutorial/${name}`);
 
 const WAIT_MS = 120000;
 const POLL_MS = 300;
@@ -55,12 +61,30 @@ export class Reader {
   printed = [];
   #terminals = [];
   #node;
+  #user = {};
 
-  /** `language` is "python" or "js". The end of the test `t` stops all processes and removes the directory. */
-  constructor(t, language = "python") {
+  /**
+   * `language` is "python" or "js". The end of the test `t` stops all processes and removes the directory.
+   * With `shell`, the reader continues in an existing shell instead, and leaves its directory and its cluster in place.
+   * `shell` has the variables `env`, and the `uid` and `gid` of its user.
+   */
+  constructor(t, language = "python", shell = undefined) {
     this.language = language;
+    t.after(() => {
+      if (this.#node) this.#terminals.push(this.#node);
+      return this.#interruptTerminals();
+    });
+    if (shell) {
+      this.home = shell.env.PWD;
+      this.env = { ...shell.env, PYTHONUNBUFFERED: "1" };
+      this.#user = { uid: shell.uid, gid: shell.gid };
+    } else {
+      this.#createHome(t);
+    }
+  }
+
+  #createHome(t) {
     this.home = mkdtempSync(join(tmpdir(), "holdfast-e2e-home-"));
-    this.cwd = this.home;
     cpSync(join(root, "src/client/js"), join(this.home, "node_modules/holdfast-mq"), { recursive: true });
     cpSync(join(root, "src/client/python/holdfast"), join(this.home, "holdfast"), { recursive: true });
     symlinkSync(join(root, "tests/e2e/node_modules/ws"), join(this.home, "node_modules/ws"));
@@ -74,9 +98,7 @@ export class Reader {
       PYTHONDONTWRITEBYTECODE: undefined,
       NODE_EXTRA_CA_CERTS: undefined,
     };
-    t.after(async () => {
-      if (this.#node) this.#terminals.push(this.#node);
-      await this.#interruptTerminals();
+    t.after(() => {
       spawnSync(join(root, "deploy/local-cluster"), ["down", "--purge"], { env: this.env });
       rmSync(this.home, { recursive: true, force: true });
     });
@@ -145,7 +167,7 @@ export class Reader {
   }
 
   #start(script) {
-    const options = { cwd: this.cwd, env: this.env, stdio: ["ignore", "pipe", "pipe"] };
+    const options = { ...this.#user, cwd: this.home, env: this.env, stdio: ["ignore", "pipe", "pipe"] };
     const child = spawn("bash", ["-c", script], options);
     const job = { script, child, lines: [], errors: "", closed: once(child, "close") };
     createInterface(child.stdout).on("line", (line) => job.lines.push(line));
