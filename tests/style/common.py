@@ -19,11 +19,11 @@ NOT_CODE = re.compile(r"""//[^\n]*|/\*.*?(?:\*/|\Z)|"(?:[^"\\\n]|\\.)*["\n]|'(?:
 def files(*directories, ends=()):
     """Returns the files below the directories that git tracks or does not ignore."""
     with tempfile.TemporaryDirectory() as empty:
-        git = ["git"]
+        git = ["git", "-c", "safe.directory=*"]
         if not os.path.exists(".git"):
             # A copy of the sources borrows an empty repository, so that git still applies .gitignore.
             subprocess.run(["git", "init", "--quiet", "--bare", empty], check=True)
-            git += [f"--git-dir={empty}", "--work-tree=."]
+            git += ["-c", f"core.excludesFile={os.devnull}", f"--git-dir={empty}", "--work-tree=."]
         listing = subprocess.check_output([*git, "ls-files", "-co", "--exclude-standard", "-z", "--", *directories])
     names = listing.decode().split("\0")
     return sorted({n for n in names if n and os.path.isfile(n) and (not ends or n.endswith(tuple(ends)))})
