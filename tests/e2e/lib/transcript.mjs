@@ -75,7 +75,7 @@ export class Reader {
       return this.#interruptTerminals();
     });
     if (shell) {
-      this.home = shell.env.PWD;
+      this.home = shell.env.HOME;
       this.env = { ...shell.env, PYTHONUNBUFFERED: "1" };
       this.#user = { uid: shell.uid, gid: shell.gid };
     } else {
@@ -92,6 +92,7 @@ export class Reader {
     this.env = {
       ...process.env,
       HOME: this.home,
+      PWD: this.home,
       PATH: [this.home, dirname(program("ctl", "holdfastctl")), join(root, "deploy"), process.env.PATH].join(":"),
       PYTHONUNBUFFERED: "1",
       // Either variable would slow down the start of every program.
@@ -111,7 +112,7 @@ export class Reader {
     Object.assign(this.env, JSON.parse(this.#node.lines[0]).env);
   }
 
-  /** Runs a shell script that must succeed, keeps the variables that it sets, and returns its lines of output. */
+  /** Runs a shell script that must succeed, keeps its variables and its directory, and returns its lines of output. */
   async run(script) {
     const saved = join(this.home, "variables");
     const job = this.#start(`set -aeo pipefail\n${script}\nenv -0 >"${saved}"`);
@@ -144,7 +145,7 @@ export class Reader {
 
   #saveProgram(code) {
     const [, name] = /^(?:#|\/\/) (\w+\.(?:py|mjs))\n/.exec(code) ?? [];
-    if (name) writeFileSync(join(this.home, name), code);
+    if (name) writeFileSync(join(this.env.PWD, name), code);
   }
 
   /** Returns the number of commands. */
@@ -167,7 +168,7 @@ export class Reader {
   }
 
   #start(script) {
-    const options = { ...this.#user, cwd: this.home, env: this.env, stdio: ["ignore", "pipe", "pipe"] };
+    const options = { ...this.#user, cwd: this.env.PWD, env: this.env, stdio: ["ignore", "pipe", "pipe"] };
     const child = spawn("bash", ["-c", script], options);
     const job = { script, child, lines: [], errors: "", closed: once(child, "close") };
     createInterface(child.stdout).on("line", (line) => job.lines.push(line));
