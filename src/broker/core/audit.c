@@ -31,6 +31,11 @@
 #define READ_EVERY_MS     (UINT64_C(3600) * 1000)
 /* The deletion of a queue records this many of its schedules, so that it fits in a log entry. */
 #define SCHEDULES_MAX     100
+/* A queue may have this many notifications of one kind in quick succession, and regains one in each
+ * notification-interval-secs. Each of them lengthens the next pause by BURST_STEP_MS. A burst thus
+ * spans the two minutes for which holdfastctl notify may delay its first message. */
+#define BURST_MAX         12
+#define BURST_STEP_MS     2000
 
 /* An event under construction. */
 struct draft {
@@ -716,14 +721,34 @@ audit_backlog_drop(struct broker *b, const struct queue *q, uint64_t recovered, 
     finish(b, &d);
 }
 
-/* Returns when the next notification is due, given the number of unreported items and
- * the time of the previous notification. Returns UINT64_MAX if there is nothing to
- * report. */
 static uint64_t
-due_ms(const struct queue *q, uint64_t unreported, uint64_t notified_ms)
+interval_ms(const struct queue *q)
 {
-    return unreported == 0 ? UINT64_MAX
-                           : notified_ms + 1000 * q->settings[SETTING_NOTIFICATION_INTERVAL_SECS];
+    return 1000 * q->settings[SETTING_NOTIFICATION_INTERVAL_SECS];
+}
+
+/* Returns when the next notification of one kind is due, given the number of unreported items, the
+ * time of the previous notification and the length of its burst. Returns UINT64_MAX if there is
+ * nothing to report. */
+static uint64_t
+due_ms(const struct queue *q, uint64_t unreported, uint64_t notified_ms, uint8_t burst)
+{
+    uint64_t pause_ms = burst < BURST_MAX ? (uint64_t)burst * BURST_STEP_MS : UINT64_MAX;
+    return unreported == 0 ? UINT64_MAX : notified_ms + min_u64(pause_ms, interval_ms(q));
+}
+
+/* Returns true if a notification is due now, and then counts it in *burst. */
+static bool
+take_turn(const struct broker *b,
+          const struct queue *q,
+          uint64_t unreported,
+          uint64_t notified_ms,
+          uint8_t *burst)
+{
+    if (due_ms(q, unreported, notified_ms, *burst) > b->clock.time_ms)
+        return false;
+    *burst = (uint8_t)(excess_u64(*burst, (b->clock.time_ms - notified_ms) / interval_ms(q)) + 1);
+    return true;
 }
 
 /* Returns the number of messages that the subscriptions of q have missed. */
@@ -754,9 +779,10 @@ void
 notifications_schedule(struct broker *b, struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
-    uint64_t dead_ms = due_ms(q, unreported_dead(lq), q->notified.dead_ms);
-    uint64_t missed_ms = due_ms(q, q->notified.missed_since, q->notified.missed_ms);
-    uint64_t expired_ms = due_ms(q, unreported_expired(q), q->notified.expired_ms);
+    const struct notified *n = &q->notified;
+    uint64_t dead_ms = due_ms(q, unreported_dead(lq), n->dead_ms, lq->bursts.dead);
+    uint64_t missed_ms = due_ms(q, n->missed_since, n->missed_ms, lq->bursts.missed);
+    uint64_t expired_ms = due_ms(q, unreported_expired(q), n->expired_ms, lq->bursts.expired);
     uint64_t at_ms = min_u64(min_u64(dead_ms, missed_ms), expired_ms);
     if (at_ms != UINT64_MAX)
         timer_set(b, queue_timer(lq, TIMER_NOTIFICATION), at_ms);
@@ -783,14 +809,14 @@ void
 notifications_send(struct broker *b, struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
-    if (due_ms(q, unreported_dead(lq), q->notified.dead_ms) <= b->clock.time_ms) {
+    if (take_turn(b, q, unreported_dead(lq), q->notified.dead_ms, &lq->bursts.dead)) {
         add_notification(b, q, EVENT_DEAD_LETTERS, unreported_dead(lq),
                          queue_dead_letters(b->state, q));
         lq->forward.unreported = 0;
     }
-    if (due_ms(q, q->notified.missed_since, q->notified.missed_ms) <= b->clock.time_ms)
+    if (take_turn(b, q, q->notified.missed_since, q->notified.missed_ms, &lq->bursts.missed))
         add_notification(b, q, EVENT_MISSED, q->notified.missed_since, count_missed(b->state, q));
-    if (due_ms(q, unreported_expired(q), q->notified.expired_ms) <= b->clock.time_ms)
+    if (take_turn(b, q, unreported_expired(q), q->notified.expired_ms, &lq->bursts.expired))
         add_notification(b, q, EVENT_EXPIRED, unreported_expired(q),
                          q->ledger.removed[REMOVED_EXPIRED_UNDELIVERED]);
     notifications_schedule(b, lq);

@@ -110,8 +110,8 @@ audit_backlog_drop(struct broker *b, const struct queue *q, uint64_t recovered, 
 /* Sets the queue's notification timer if there is something to report to operators: new
  * dead letters, messages that expired undelivered, or topic messages that a subscription
  * missed because they left the archive first.
- * The first notification is due immediately. Later ones are aggregated
- * into one per notification-interval-secs. */
+ * The first notification is due immediately, and the next ones follow within seconds. If the
+ * queue keeps failing, they are aggregated into one per notification-interval-secs. */
 void notifications_schedule(struct broker *b, struct leader_queue *lq);
 /* Adds the notifications that are due when TIMER_NOTIFICATION fires. */
 void notifications_send(struct broker *b, struct leader_queue *lq);

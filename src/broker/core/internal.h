@@ -128,6 +128,10 @@ struct leader_queue {
     struct rejection rejection;
 
     /* These modules need only one member. */
+    /* The length of the current burst of each kind of notification (broker/core/audit.h). */
+    struct {
+        uint8_t dead, missed, expired;
+    } bursts;
     struct searches *searches; /* NULL until the queue has a selective consumer. */
     struct throttle *throttle; /* The token buckets (broker/delivery/throttle.h), or NULL. */
     /* The consumers whose disconnected sessions are saved for a resume, ordered by

@@ -462,7 +462,7 @@ END_TEST
 
 /* --- Notifications --- */
 
-START_TEST(N1_dead_letters_are_notified_once_per_interval_across_failovers)
+START_TEST(N1_dead_letters_are_notified_once_across_failovers)
 {
     struct world w;
     (_i == 0 ? fixture_begin : begin_subscription)(&w);
@@ -472,10 +472,9 @@ START_TEST(N1_dead_letters_are_notified_once_per_interval_across_failovers)
     advance(&w, 1);
     dead_letter_one(&w);
     dead_letter_one(&w);
-    fail_over(&w);
-    advance(&w, 290000);
     expect(notifications(&w), 1, "'dlq.grown','name':'demo'");
-    advance(&w, 10000);
+    fail_over(&w);
+    advance(&w, 1);
     expect(notifications(&w), 1, "{'count':2,'total':3}");
     fail_over(&w);
     advance(&w, 600000);
@@ -484,8 +483,40 @@ START_TEST(N1_dead_letters_are_notified_once_per_interval_across_failovers)
 }
 END_TEST
 
+/* Dead-letters one message in each of `count` periods. */
+static void
+keep_failing(struct world *w, unsigned count, uint64_t period_ms)
+{
+    for (unsigned i = 0; i < count; i++) {
+        dead_letter_one(w);
+        world_tick(w, period_ms);
+        world_commit(w);
+    }
+}
+
+START_TEST(N1_a_burst_is_counted_within_seconds_but_a_failing_queue_does_not_flood)
+{
+    struct world w;
+    fixture_begin(&w);
+    for (int round = 1; round <= 2; round++) {
+        uint64_t first = events_newest(w.state)->number;
+        for (int secs = 1; secs <= 120; secs++) {
+            keep_failing(&w, 1, 1000);
+            ck_assert_uint_le(world_queue(&w)->notified.dead_since, secs <= 30 ? 10 : 22);
+        }
+        keep_failing(&w, 720, 10000);
+        /* The events are the burst, one per five minutes, and at first a change of a setting. */
+        ck_assert_uint_le(events_newest(w.state)->number - first, 12 + 24 + 1);
+        advance(&w, 300000);
+        ck_assert_uint_eq(world_queue(&w)->notified.dead_since, 0);
+        advance(&w, 3600000);
+    }
+    fixture_end(&w);
+}
+END_TEST
+
 /* The messages are ready, delayed, paged out, or of durability 0. */
-START_TEST(N1_undelivered_expiry_is_notified_once_per_interval_across_failovers)
+START_TEST(N1_undelivered_expiry_is_notified_once_across_failovers)
 {
     struct world w;
     fixture_begin(&w);
@@ -498,13 +529,12 @@ START_TEST(N1_undelivered_expiry_is_notified_once_per_interval_across_failovers)
             segments_page_out(&w, world_queue(&w), 4, NULL);
         advance(&w, 90000);
         advance(&w, 1);
-        expect(notifications(&w), 1, "'msg.expired','name':'demo'");
+        expect(notifications(&w), round + 1, "'msg.expired','name':'demo'");
         fail_over(&w);
     }
-    advance(&w, 300000);
-    expect(notifications(&w), 1, "{'count':2,'total':3}");
     advance(&w, 600000);
-    expect(notifications(&w), 2, "'number'");
+    expect(notifications(&w), 1, "{'count':1,'total':3}");
+    expect(notifications(&w), 3, "'number'");
     fixture_end(&w);
 }
 END_TEST
@@ -628,14 +658,14 @@ suite_audit(void)
     tcase_add_test(tc, A1_old_events_expire_and_their_ids_are_not_reused);
     tcase_add_test(tc, A1_events_are_filtered_by_name_and_time_and_paginated);
     tcase_add_loop_test(tc, L4_a_topic_manager_sees_tasks_but_not_their_actors, 0, 2);
-    tcase_add_loop_test(tc, N1_dead_letters_are_notified_once_per_interval_across_failovers, 0, 2);
+    tcase_add_loop_test(tc, N1_dead_letters_are_notified_once_across_failovers, 0, 2);
+    tcase_add_test(tc, N1_a_burst_is_counted_within_seconds_but_a_failing_queue_does_not_flood);
     tcase_add_loop_test(tc, A1_the_deletion_of_one_message_or_dead_letter_is_logged, 0, 3);
     tcase_add_test(tc, A1_a_reader_of_bodies_is_logged_once_per_hour_across_failovers);
     tcase_add_test(tc, A1_a_purge_of_messages_that_are_only_in_the_archive_is_logged);
     tcase_add_loop_test(tc, the_reasons_of_removals_survive_a_failover, 0, 3);
     tcase_add_test(tc, a_late_delete_is_an_ack_even_if_a_session_has_the_message);
-    tcase_add_loop_test(tc, N1_undelivered_expiry_is_notified_once_per_interval_across_failovers, 0,
-                        4);
+    tcase_add_loop_test(tc, N1_undelivered_expiry_is_notified_once_across_failovers, 0, 4);
     tcase_add_test(tc, N1_a_trimmed_archive_and_missed_messages_are_notified);
     tcase_add_test(tc, N1_pushes_go_only_to_listeners_that_have_caught_up);
     tcase_add_test(tc, reads_do_not_hide_the_latest_changes);
