@@ -762,10 +762,21 @@ count_missed(const struct state *s, const struct queue *q)
     return missed;
 }
 
+/* If only a policy has made a queue temporary, the problem messages-dropped still reports it. */
+static bool
+expects_expiry(const struct queue *q)
+{
+    if (q->is_transient || q->settings[SETTING_EXPECT_DROPS] != 0)
+        return true;
+    const struct queue *owner = queue_of_dlq(q->state, q);
+    return owner != NULL && owner->settings[SETTING_EXPECT_DROPS] != 0;
+}
+
 static uint64_t
 unreported_expired(const struct queue *q)
 {
-    return q->ledger.removed[REMOVED_EXPIRED_UNDELIVERED] - q->notified.expired_total;
+    uint64_t count = q->ledger.removed[REMOVED_EXPIRED_UNDELIVERED] - q->notified.expired_total;
+    return count > 0 && expects_expiry(q) ? 0 : count;
 }
 
 static uint64_t

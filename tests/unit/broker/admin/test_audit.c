@@ -539,6 +539,22 @@ START_TEST(N1_undelivered_expiry_is_notified_once_across_failovers)
 }
 END_TEST
 
+START_TEST(N1_expected_expiry_is_not_notified)
+{
+    struct world w;
+    (_i == 0 ? fixture_begin : begin_subscription)(&w);
+    set_setting(&w, SETTING_EXPECT_DROPS, 1);
+    set_setting(&w, SETTING_RETENTION_SECS, 60);
+    publish(&w);
+    advance(&w, 90000);
+    fail_over(&w);
+    advance(&w, 600000);
+    ck_assert_uint_eq(ledger_removed(world_queue(&w), REMOVED_EXPIRED_UNDELIVERED), 1);
+    expect(notifications(&w), 0, "'msg.expired'");
+    fixture_end(&w);
+}
+END_TEST
+
 START_TEST(N1_a_trimmed_archive_and_missed_messages_are_notified)
 {
     struct world w;
@@ -666,6 +682,7 @@ suite_audit(void)
     tcase_add_loop_test(tc, the_reasons_of_removals_survive_a_failover, 0, 3);
     tcase_add_test(tc, a_late_delete_is_an_ack_even_if_a_session_has_the_message);
     tcase_add_loop_test(tc, N1_undelivered_expiry_is_notified_once_across_failovers, 0, 4);
+    tcase_add_loop_test(tc, N1_expected_expiry_is_not_notified, 0, 2);
     tcase_add_test(tc, N1_a_trimmed_archive_and_missed_messages_are_notified);
     tcase_add_test(tc, N1_pushes_go_only_to_listeners_that_have_caught_up);
     tcase_add_test(tc, reads_do_not_hide_the_latest_changes);
