@@ -218,6 +218,14 @@ open_and_lock(struct disk *d, const struct disk_options *o, struct disk_error *e
     return st == ST_OK ? disk_open_dirs(d, e) : st;
 }
 
+static void
+count_start(struct disk_boot *boot, uint64_t wall_ms)
+{
+    bool was_short = wall_ms < boot->started_ms + DISK_CRASH_SERIES_MS;
+    boot->crashes = boot->is_clean ? 0 : was_short ? boot->crashes + 1 : 1;
+    boot->started_ms = wall_ms;
+}
+
 static enum status
 open_disk(struct disk *d, const struct disk_options *o, struct disk_error *e)
 {
@@ -239,6 +247,7 @@ open_disk(struct disk *d, const struct disk_options *o, struct disk_error *e)
     if (st != ST_OK)
         return st;
     log_salvaged(d);
+    count_start(&d->boot, o->wall_ms);
     memset(d->boot.boot_id, 0, sizeof d->boot.boot_id);
     memcpy(d->boot.boot_id, o->boot_id, strlen(o->boot_id));
     d->boot.is_clean = false;
@@ -320,6 +329,12 @@ bool
 disk_is_crashed(const struct disk *d)
 {
     return d->boot.is_crashed;
+}
+
+uint32_t
+disk_count_crashes(const struct disk *d)
+{
+    return d->boot.crashes;
 }
 
 bool

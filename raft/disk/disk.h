@@ -73,6 +73,7 @@ struct disk_options {
     uint8_t cluster_id[DISK_CLUSTER_ID_BYTES];
     /* The machine's current boot id, of at most DISK_BOOT_ID_MAX bytes. */
     const char *boot_id;
+    uint64_t wall_ms; /* The time since 1970, for disk_count_crashes(). */
     /* The segment size. 0 selects DISK_SEGMENT_BYTES, or less on a small file
      * system. */
     size_t segment_bytes;
@@ -118,6 +119,13 @@ struct rlog_disk *disk_rlog(struct disk *d);
  * machine has crashed. It must then start in the recovering state, in which it does not
  * vote. Pass the result in rlog_options.is_crashed. */
 bool disk_is_crashed(const struct disk *d);
+
+/* A series of crashes ends with a clean stop, or with a run of this length. */
+#define DISK_CRASH_SERIES_MS (UINT64_C(3600) * 1000)
+
+/* Returns the length of the series of crashes that has preceded this run. Every stop that was not
+ * clean counts, whether the process or the machine has failed. */
+uint32_t disk_count_crashes(const struct disk *d);
 /* Returns true if the node started with an empty log and has not yet caught up with a
  * leader. That happens to a new node, to a blank node (raft/bootstrap.h), and to a node
  * whose corrupt log was quarantined (see disk_quarantine()). */

@@ -166,6 +166,8 @@ disk_boot_put(uint8_t out[BOOT_BYTES], const struct disk_boot *b)
     out[17] = b->is_crashed ? 1 : 0;
     put_u64(out + 24, b->number);
     memcpy(out + 32, b->boot_id, strnlen(b->boot_id, DISK_BOOT_ID_MAX));
+    put_u64(out + 160, b->started_ms);
+    put_u32(out + 168, b->crashes);
     put_frame(out, BOOT_BYTES, boot_magic);
 }
 
@@ -180,6 +182,8 @@ disk_boot_get(const uint8_t in[BOOT_BYTES], struct disk_boot *b)
     b->is_crashed = in[17] != 0;
     b->number = get_u64(in + 24);
     memcpy(b->boot_id, in + 32, DISK_BOOT_ID_MAX);
+    b->started_ms = get_u64(in + 160);
+    b->crashes = get_u32(in + 168);
     return ST_OK;
 }
 

@@ -82,6 +82,8 @@ struct disk_boot {
     bool is_crashed;
     uint64_t number; /* The number of the last record, if is_clean is set. */
     char boot_id[DISK_BOOT_ID_MAX + 1];
+    uint64_t started_ms; /* The wall-clock time of the latest start. */
+    uint32_t crashes;    /* The result of disk_count_crashes() in that run. */
 };
 
 /* Returns the size of a record on disk, including its header and padding. */

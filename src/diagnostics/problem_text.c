@@ -415,6 +415,20 @@ key_expiry(struct problem_text *s, const struct problem_subject *of)
 }
 
 static void
+node_crashing(struct problem_text *s, const struct problem_subject *of)
+{
+    const uint64_t *h = of->node->health;
+    bytes_printf(&s->text, "The node has crashed %s, and has now been running for %s.",
+                 phrase_counted(h[HEALTH_CRASHES], "time").text,
+                 phrase_duration(h[HEALTH_UPTIME_MS]).text);
+    bytes_put_text(&s->cause, "Its process fails or is killed, or its machine loses power.");
+    bytes_put_text(&s->next,
+                   "Read its log before each start with 'journalctl -u holdfast', and look for "
+                   "node.fatal or a kill for lack of memory. The problem ends after an hour "
+                   "without a crash, or when you restart the node.");
+}
+
+static void
 definitions_failed(struct problem_text *s, const struct problem_subject *of)
 {
     (void)of;
@@ -471,6 +485,7 @@ problem_text_init(struct problem_text *s, enum problem_kind kind, const struct p
         [PROBLEM_QUOTA] = quota_exceeded,  [PROBLEM_CERTIFICATE] = certificate,
         [PROBLEM_KEY_EXPIRY] = key_expiry, [PROBLEM_DEFINITIONS] = definitions_failed,
         [PROBLEM_ARCHIVE] = archive,       [PROBLEM_BACKLOG_MISSING] = backlog_missing,
+        [PROBLEM_NODE_CRASHING] = node_crashing,
     };
     *s = (struct problem_text){.text = {0}};
     if (writers[kind] != NULL)

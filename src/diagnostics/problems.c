@@ -1,5 +1,5 @@
 /* Evaluates the problem rules. If a Prometheus alert in deploy/ covers the same condition, both
- * use the same threshold. Only the alert for failed logins needs more than the problem does. */
+ * use the same threshold. Only the alerts for failed logins and restarts need more than the problems do. */
 #include "diagnostics/problems.h"
 
 #include "broker/publish/rejections.h"
@@ -12,6 +12,7 @@
 
 #define DAY_MS                     (24 * HOUR_MS)
 #define NODE_LAG_MS                5000
+#define MANY_CRASHES               3
 #define DISK_LOW_PERCENT           10
 #define FILLING_WARN_MS            DAY_MS
 #define FILLING_CRITICAL_MS        (2 * HOUR_MS)
@@ -174,6 +175,8 @@ problems_check_node(struct problems *p,
         f->is_connected ? SEVERITY_NONE : critical_if(f->is_voter, SEVERITY_WARN), now_ms);
     set(p, PROBLEM_NODE_BEHIND, warn_if(f->is_connected && f->lag_ms >= NODE_LAG_MS),
         now_ms - f->lag_ms);
+    set(p, PROBLEM_NODE_CRASHING, critical_if(h[HEALTH_CRASHES] >= MANY_CRASHES, SEVERITY_NONE),
+        now_ms);
     set(p, PROBLEM_DISK_FULL, critical_if(is_full, SEVERITY_NONE), now_ms);
     set(p, PROBLEM_DISK_FILLING, filling_severity(h, p->severity[PROBLEM_DISK_FILLING]), now_ms);
     set(p, PROBLEM_DISK_LOW, warn_if(is_low && !is_full), now_ms);

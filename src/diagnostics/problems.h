@@ -26,6 +26,7 @@
     X(PROBLEM_NODE_DOWN, "node-down") \
     X(PROBLEM_NODE_EMPTY, "node-empty") \
     X(PROBLEM_NODE_BEHIND, "node-behind") \
+    X(PROBLEM_NODE_CRASHING, "node-crashing") \
     X(PROBLEM_DISK_FULL, "disk-full") \
     X(PROBLEM_DISK_FILLING, "disk-filling") \
     X(PROBLEM_DISK_LOW, "disk-low") \

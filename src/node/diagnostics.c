@@ -59,6 +59,7 @@ static const char *const HEALTH_NAMES[HEALTH_COUNT] = {
     [HEALTH_FAILED_LOGIN_AGE_MS] = "failed_login_age_ms",
     [HEALTH_RESIDENT_BYTES] = "resident_bytes",
     [HEALTH_UPTIME_MS] = "uptime_ms",
+    [HEALTH_CRASHES] = "crashes",
     [HEALTH_OPEN_FDS] = "open_fds",
     [HEALTH_MAX_FDS] = "max_fds",
     [HEALTH_CLIENTS] = "clients",
@@ -86,6 +87,8 @@ collect_process(struct node *n, uint64_t health[HEALTH_COUNT])
     health[HEALTH_CHANNELS] = counts.channels;
     health[HEALTH_RESIDENT_BYTES] = memory_use_now().resident_bytes;
     health[HEALTH_UPTIME_MS] = sample_age_ms(n->started_ms, node_wall_ms());
+    health[HEALTH_CRASHES] =
+        health[HEALTH_UPTIME_MS] < DISK_CRASH_SERIES_MS ? disk_count_crashes(n->disk) : 0;
     health[HEALTH_OPEN_FDS] = process_reported_fds();
     health[HEALTH_MAX_FDS] = process_max_fds();
     health[HEALTH_PID] = (uint64_t)getpid();

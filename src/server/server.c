@@ -214,6 +214,7 @@ open_disk(struct node *n)
         .dir = c->data_dir,
         .node_id = c->node_id,
         .boot_id = boot_id,
+        .wall_ms = node_wall_ms(),
         .wakeup = wake_core,
         .wakeup_ctx = n,
         .salvage_cb = entry_has_damaged_bodies,

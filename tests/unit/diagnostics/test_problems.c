@@ -191,6 +191,10 @@ static const struct {
     {{.is_connected = true, .lag_ms = 4999}, ""},
     {{.is_connected = true, .lag_ms = 5000},
      "warn node-behind: The node is at least 5 seconds behind the leader."},
+    {HEALTH([HEALTH_CRASHES] = 2), ""},
+    {HEALTH([HEALTH_CRASHES] = 3, [HEALTH_UPTIME_MS] = 8000),
+     "critical node-crashing: The node has crashed 3 times, and has now been running for 8 "
+     "seconds."},
     {HEALTH([HEALTH_WAIT] = NODE_WAIT_DATA),
      "warn node-empty: The node started without data or from a backup, and is not ready yet."},
     {{.is_voter = true, .lag_ms = 5000},

@@ -187,6 +187,7 @@ diskrig_open_disk(struct diskrig *g)
         .dir = g->dir,
         .node_id = 1,
         .boot_id = g->boot_id,
+        .wall_ms = g->wall_ms,
         .segment_bytes = g->segment_bytes,
         .wakeup = wakeup,
         .wakeup_ctx = g,

@@ -9,6 +9,7 @@
 struct diskrig {
     char dir[64];
     char boot_id[32];
+    uint64_t wall_ms;
     size_t segment_bytes;
     const struct disk_sys *sys;
     bool (*salvage_cb)(struct slice payload, uint32_t crc);

@@ -48,6 +48,27 @@ START_TEST(all_entries_survive_a_kill)
 }
 END_TEST
 
+START_TEST(a_series_of_crashes_ends_with_a_long_run_or_a_clean_stop)
+{
+    static const struct {
+        uint64_t run_ms;
+        bool is_clean;
+        uint32_t crashes;
+    } stops[] = {
+        {1000, false, 1}, {DISK_CRASH_SERIES_MS - 1, false, 2},
+        {1000, false, 3}, {DISK_CRASH_SERIES_MS, false, 1},
+        {1000, true, 0},  {1000, false, 1},
+    };
+    ck_assert_uint_eq(disk_count_crashes(g.disk), 0);
+    for (size_t i = 0; i < sizeof stops / sizeof stops[0]; i++) {
+        diskrig_close(&g, stops[i].is_clean);
+        g.wall_ms += stops[i].run_ms;
+        ck_assert_int_eq(diskrig_open(&g), ST_OK);
+        ck_assert_uint_eq(disk_count_crashes(g.disk), stops[i].crashes);
+    }
+}
+END_TEST
+
 START_TEST(a_record_larger_than_a_segment_gets_its_own_segment)
 {
     uint64_t last = diskrig_submit(&g, 300000, false);
@@ -214,6 +235,7 @@ suite_disk(void)
     tcase_set_timeout(t, 300);
     tcase_add_checked_fixture(t, setup, teardown);
     tcase_add_test(t, all_entries_survive_a_kill);
+    tcase_add_test(t, a_series_of_crashes_ends_with_a_long_run_or_a_clean_stop);
     tcase_add_test(t, a_record_larger_than_a_segment_gets_its_own_segment);
     tcase_add_test(t, two_processes_cannot_open_one_directory);
     tcase_add_test(t, init_rejects_a_used_directory_and_open_rejects_a_foreign_one);
