@@ -170,7 +170,7 @@ enum health {
     HEALTH_FAILED_LOGIN_AGE_MS, /* The time since the latest failure of that series. */
     HEALTH_RESIDENT_BYTES,
     HEALTH_UPTIME_MS,
-    HEALTH_CRASHES, /* The length of the current series (DISK_CRASH_SERIES_MS), or 0. */
+    HEALTH_CRASHES,  /* The length of the current series (DISK_CRASH_SERIES_MS), or 0. */
     HEALTH_OPEN_FDS, /* 0 if it is unknown. */
     HEALTH_MAX_FDS,
     HEALTH_CLIENTS, /* The part of HEALTH_CONNECTIONS that is not on the admin port. */

@@ -1,6 +1,7 @@
 /* The reasons for leader changes. */
 #include "replica/leader_change.h"
 
+#include "base/minmax.h"
 #include "broker/core/audit.h"
 #include "replica/internal.h"
 
@@ -75,6 +76,7 @@ void
 leader_change_note_loss(struct replica *r)
 {
     struct leader_change *c = &r->leader_change;
+    c->lost_ms = r->now_ms;
     if (c->announced_term == r->term && c->announced != LEADER_NO_REASON)
         c->reason = c->announced;
     else if (r->leader == r->id)
@@ -88,6 +90,7 @@ leader_change_report(struct replica *r)
 {
     struct leader_change *c = &r->leader_change;
     if (c->previous != 0 && c->reason != LEADER_NO_REASON)
-        broker_notify_leader(r->broker, c->previous, r->term, leader_reason_name(c->reason));
+        broker_notify_leader(r->broker, c->previous, r->term, leader_reason_name(c->reason),
+                             excess_u64(r->now_ms, c->lost_ms));
     c->reason = LEADER_NO_REASON;
 }

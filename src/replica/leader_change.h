@@ -37,6 +37,7 @@ enum leader_reason {
 struct leader_change {
     /* Why the last known leader was lost, or LEADER_NO_REASON once this node has reported it. */
     enum leader_reason reason;
+    uint64_t lost_ms;             /* The monotonic time of that loss, or of this node's start. */
     enum leader_reason announced; /* The reason of the transfer in announced_term. */
     uint64_t announced_term;
     uint64_t previous; /* The node that served before this node's epoch, or 0. */

@@ -267,7 +267,7 @@ replica_open(const struct replica_options *options,
     r->time.id = r->id;
     r->time.wall = (struct clock_sample){own_wall_ms, now_ms};
     r->role = RLOG_FOLLOWER;
-    r->leader_change.reason = LEADER_START;
+    r->leader_change = (struct leader_change){.reason = LEADER_START, .lost_ms = now_ms};
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
         r->stores[kind] = (struct storage){.kind = kind, .worker = options->stores[kind]};
     r->state = state_new();

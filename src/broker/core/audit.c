@@ -688,7 +688,8 @@ audit_task(struct broker *b, const struct queue *q, const struct queue_task *tas
 /* --- Archive trims and notifications --- */
 
 void
-broker_notify_leader(struct broker *b, uint64_t previous, uint64_t term, const char *reason)
+broker_notify_leader(
+    struct broker *b, uint64_t previous, uint64_t term, const char *reason, uint64_t leaderless_ms)
 {
     struct draft d;
     broker_set_actor(b, NULL);
@@ -698,6 +699,7 @@ broker_notify_leader(struct broker *b, uint64_t previous, uint64_t term, const c
     json_put_u64(&d.w, "previous", previous);
     json_put_u64(&d.w, "term", term);
     json_put_string(&d.w, "reason", reason);
+    json_put_u64(&d.w, "leaderless_ms", leaderless_ms);
     finish(b, &d);
 }
 

@@ -38,8 +38,10 @@ uint64_t broker_audit_node(struct broker *b, const struct node_event *event);
 /* Works like broker_audit_node(), for a step of cluster time that an operator requested. */
 uint64_t broker_audit_step_time(struct broker *b, uint64_t step_ms);
 
-/* Adds the notification that this node has replaced the node `previous` as the leader. */
-void broker_notify_leader(struct broker *b, uint64_t previous, uint64_t term, const char *reason);
+/* Adds the notification that this node has replaced the node `previous` as the leader, after it
+ * has known none for leaderless_ms. */
+void broker_notify_leader(
+    struct broker *b, uint64_t previous, uint64_t term, const char *reason, uint64_t leaderless_ms);
 
 /* Adds an audit event which records that the access key `id` was exported with its
  * secrets. The broker must be leading, and the reply to the export must wait for

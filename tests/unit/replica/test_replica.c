@@ -444,7 +444,7 @@ START_TEST(a_failed_transfer_keeps_the_durability_0_messages)
 END_TEST
 
 /* Checks that `next` comes to lead, and reports that it has replaced `previous`. */
-static void
+static uint64_t
 expect_leader_change(struct three *t, uint64_t previous, uint64_t next, const char *reason)
 {
     char expected[128];
@@ -460,9 +460,10 @@ expect_leader_change(struct three *t, uint64_t previous, uint64_t next, const ch
     (void)snprintf(details, sizeof details, "%.*s", (int)e->fields.details.size,
                    (const char *)e->fields.details.data);
     (void)snprintf(expected, sizeof expected,
-                   "\"node\":%d,\"previous\":%d,\"term\":%d,\"reason\":\"%s\"", (int)next,
-                   (int)previous, (int)status.term, reason);
-    ck_assert_str_eq(details, expected);
+                   "\"node\":%d,\"previous\":%d,\"term\":%d,\"reason\":\"%s\",\"leaderless_ms\":",
+                   (int)next, (int)previous, (int)status.term, reason);
+    ck_assert_msg(strncmp(details, expected, strlen(expected)) == 0, "%s", details);
+    return strtoul(details + strlen(expected), NULL, 10);
 }
 
 /* With loop index 1, the connections of the failed leader close. */
@@ -475,10 +476,12 @@ START_TEST(a_new_leader_reports_the_reason_for_the_change)
     reopen_all_after(&t, 1000);
     expect_leader_change(&t, 1, 1, "start");
     depose(&t, &t.nodes[0]);
-    expect_leader_change(&t, 1, 1, "quorum_lost");
+    t.only_candidate = NODES + 1;
+    three_run(&t, 8000);
+    ck_assert_uint_ge(expect_leader_change(&t, 1, 1, "quorum_lost"), 8000);
     ck_assert_int_eq(replica_transfer_for(t.nodes[0].replica, LEADER_DISK_FULL, 3, t.now_ms),
                      ST_OK);
-    expect_leader_change(&t, 1, 3, "disk_full");
+    ck_assert_uint_lt(expect_leader_change(&t, 1, 3, "disk_full"), 1000);
     /* The reason of a failed transfer must not explain the next change. */
     t.drops_timeout_now = true;
     ck_assert_int_eq(replica_transfer(t.nodes[2].replica, 2, t.now_ms), ST_OK);
@@ -505,7 +508,7 @@ START_TEST(a_stalled_leader_announces_its_reason)
     t.nodes[0].is_disk_stopped = true;
     t.nodes[2].has_failed = true;
     /* Any entry will do. */
-    broker_notify_leader(replica_broker(t.nodes[0].replica), 1, 1, "none");
+    broker_notify_leader(replica_broker(t.nodes[0].replica), 1, 1, "none", 0);
     three_run(&t, 2500);
     t.nodes[0].is_disk_stopped = false;
     t.nodes[2].has_failed = false;

@@ -19,6 +19,7 @@
 
 /* The parts of one notice. The slices point into the notice. */
 struct wording {
+    const struct notice *notice;
     struct json_object fields;
     struct json_object details;
     struct slice name;    /* The stored name of the queue or topic, or empty. */
@@ -49,6 +50,15 @@ put_time(struct bytes *out, uint64_t wall_ms)
     char text[TERMINAL_TIME_BYTES];
     terminal_time(wall_ms / 1000, text);
     bytes_printf(out, "%s UTC", text);
+}
+
+static void
+put_period(struct bytes *out, uint64_t from_ms, uint64_t to_ms)
+{
+    bytes_put_text(out, "From ");
+    put_time(out, from_ms);
+    bytes_put_text(out, " to ");
+    put_time(out, to_ms);
 }
 
 /* Appends a line of advice, and replaces each NAME in it with the queue's or topic's name. */
@@ -135,10 +145,39 @@ word_task(struct wording *w, uint64_t count)
 }
 
 static void
+word_past_outage(struct wording *w)
+{
+    const struct notice *n = w->notice;
+    char duration[TERMINAL_TIME_BYTES];
+    terminal_duration(n->down_ms / 1000, duration);
+    bytes_put_text(&w->what, "was down");
+    if (n->events > 1)
+        bytes_printf(&w->what, " %" PRIu64 " times", n->events);
+    else if (n->down_ms >= 1000)
+        bytes_printf(&w->what, " for at least %s", duration);
+    bytes_put_text(&w->what, ", and is back");
+    bytes_printf(&w->text,
+                 "The cluster had no leader, so it could not accept or deliver messages. That "
+                 "ended with %s node %" PRIu64 ".\n",
+                 slice_equal_text(reply_text(&w->details, "reason"), "start")
+                     ? "the election of the restarted"
+                     : "a failover to",
+                 reply_u64(&w->details, "node"));
+    advise(w, "Unless this was planned, read the nodes' logs with 'journalctl -u holdfast'. Check "
+              "with 'holdfastctl problems' that all nodes and consumers have returned.");
+}
+
+static void
 word_leader(struct wording *w, uint64_t count)
 {
     (void)count;
+    if (w->notice->is_critical) {
+        word_past_outage(w);
+        return;
+    }
     bytes_printf(&w->what, "failover to node %" PRIu64, reply_u64(&w->details, "node"));
+    if (w->notice->events > 1)
+        bytes_printf(&w->what, ", the last of %" PRIu64, w->notice->events);
     bytes_printf(&w->text, "The previous leader was node %" PRIu64 ". The reason is ",
                  reply_u64(&w->details, "previous"));
     put_member(&w->text, &w->details, "reason");
@@ -208,8 +247,12 @@ word_event(struct wording *w, const struct notice *n)
         put_member(&w->what, &w->fields, "action");
         advise(w, "See 'holdfastctl notifications'.");
     }
-    bytes_put_text(&w->text, "Time: ");
-    put_time(&w->text, reply_u64(&w->fields, "at_ms"));
+    if (n->events > 1) {
+        put_period(&w->text, n->start_wall_ms, reply_u64(&w->fields, "at_ms"));
+    } else {
+        bytes_put_text(&w->text, "Time: ");
+        put_time(&w->text, n->start_wall_ms);
+    }
     bytes_put_u8(&w->text, '\n');
 }
 
@@ -248,11 +291,11 @@ word_problem(struct wording *w, const struct notice *n)
         put_member(&w->text, &w->fields, "next");
         bytes_put_u8(&w->text, '\n');
     }
-    bytes_put_text(&w->text, n->has_ended ? "From " : "Since ");
-    put_time(&w->text, n->start_wall_ms);
     if (n->has_ended) {
-        bytes_put_text(&w->text, " to ");
-        put_time(&w->text, n->last_wall_ms);
+        put_period(&w->text, n->start_wall_ms, n->last_wall_ms);
+    } else {
+        bytes_put_text(&w->text, "Since ");
+        put_time(&w->text, n->start_wall_ms);
     }
     bytes_put_u8(&w->text, '\n');
 }
@@ -262,7 +305,7 @@ word_problem(struct wording *w, const struct notice *n)
 static void
 wording_init(struct wording *w, const struct notice *n)
 {
-    *w = (struct wording){.subject = {0}};
+    *w = (struct wording){.notice = n};
     json_object_init(&w->fields);
     json_object_init(&w->details);
     (void)reply_parse(slice_of_bytes(&n->fields), &w->fields);

@@ -19,11 +19,16 @@
 #define REFILL_PERIODS 5
 /* The problem that reports deleted messages is a warning, but it belongs to the losses. */
 #define LOSS_PROBLEM   "messages-dropped"
+/* A longer time without a leader is no ordinary election. */
+#define OUTAGE_MS      5000
 
 struct identity {
     enum notice_rank rank;
     const char *key;
 };
+
+static const struct identity OUTAGE = {RANK_OUTAGE, "outage "};
+static const struct identity PAST_OUTAGE = {RANK_EVENT, "past-outage "};
 
 static struct notice *
 notice_of(const struct tree_node *node)
@@ -126,13 +131,32 @@ is_planned(struct slice reason)
            slice_equal_text(reason, "removal") || slice_equal_text(reason, "start");
 }
 
+/* In a rolling restart, a node hears of a leader before it can become one. */
+static bool
+proves_outage(struct slice action, const struct json_object *details)
+{
+    return slice_equal_text(action, "cluster.leader") &&
+           (slice_equal_text(reply_text(details, "reason"), "start") ||
+            reply_u64(details, "leaderless_ms") >= OUTAGE_MS);
+}
+
+/* A node cannot know how long the outage had lasted before its start, but the polls may show that. */
+static uint64_t
+measure_outage_ms(const struct notices *s, const struct json_object *details)
+{
+    bool has_restarted = slice_equal_text(reply_text(details, "reason"), "start");
+    return max_u64(reply_u64(details, "leaderless_ms"),
+                   has_restarted && !s->had_leader ? s->poll_ms - s->lost_ms : 0);
+}
+
 static unsigned
 category_of_event(struct slice action, const struct json_object *details)
 {
     if (slice_begins_with(action, "notify."))
         return ~0u;
     if (slice_equal_text(action, "cluster.leader"))
-        return is_planned(reply_text(details, "reason")) ? 0 : NOTIFY_FAILOVERS;
+        return (is_planned(reply_text(details, "reason")) ? 0 : NOTIFY_FAILOVERS) |
+               (proves_outage(action, details) ? NOTIFY_CRITICAL : 0);
     if (slice_equal_text(action, "dlq.grown"))
         return NOTIFY_DEAD_LETTERS;
     return slice_equal_text(action, "task.end") ? NOTIFY_TASKS : NOTIFY_LOSSES;
@@ -152,15 +176,23 @@ notices_add_event(struct notices *s, struct slice event, uint64_t now_ms)
     struct slice subject =
         json_find(&details, "task") != NULL ? reply_text(&details, "task") : reply_text(&o, "name");
     (void)snprintf(key, sizeof key, "%.*s %.*s", SLICE_ARGS(action), SLICE_ARGS(subject));
-    const struct identity id = {RANK_EVENT, key};
+    bool is_outage = proves_outage(action, &details);
+    const struct identity id = is_outage ? PAST_OUTAGE : (struct identity){RANK_EVENT, key};
+    struct notice *outage = is_outage ? find(s, OUTAGE) : NULL;
     bool is_selected =
         action.size > 0 && (category_of_event(action, &details) & s->categories) != 0;
-    if (is_selected && subject.size > 0 && lacks_space(s, id)) {
+    if (outage != NULL && outage->has_started) {
+        outage->absent_ms = max_u64(outage->absent_ms, s->grace_ms);
+    } else if (is_selected && subject.size > 0 && lacks_space(s, id)) {
         s->omitted++;
         note_news(s, now_ms);
     } else if (is_selected) {
         struct notice *n = store(s, id, event);
+        if (n->events++ == 0)
+            n->start_wall_ms = reply_u64(&o, "at_ms");
         n->count += reply_u64(&details, "count");
+        n->is_critical = is_outage;
+        n->down_ms = is_outage ? measure_outage_ms(s, &details) : 0;
         make_pending(s, n, now_ms);
     }
     json_object_fini(&o);
@@ -177,7 +209,7 @@ identify_problem(const struct json_object *problem, char key[KEY_BYTES])
     struct slice queue = reply_text(problem, "queue");
     if (slice_equal_text(kind, "no-leader") || slice_equal_text(kind, "unreachable") ||
         slice_equal_text(kind, "access-denied"))
-        return (struct identity){RANK_OUTAGE, "outage "};
+        return OUTAGE;
     if (queue.size > 0)
         (void)snprintf(key, KEY_BYTES, "%.*s %.*s", SLICE_ARGS(kind), SLICE_ARGS(queue));
     else
@@ -306,6 +338,8 @@ notices_observe(struct notices *s,
             observe_absent(s, &v, n);
     }
     json_object_fini(&problem);
+    if (s->had_leader || s->poll_ms == 0)
+        s->lost_ms = now_ms;
     s->had_leader = v.has_leader;
     s->poll_ms = now_ms;
 }
@@ -321,6 +355,13 @@ notices_have_events(const struct notices *s)
     return s->omitted > 0;
 }
 
+/* See N4. */
+static bool
+is_exempt(const struct notice *n)
+{
+    return n->rank < RANK_QUEUE_PROBLEM || (n->rank == RANK_EVENT && n->is_critical);
+}
+
 bool
 notices_are_due(const struct notices *s, uint64_t now_ms)
 {
@@ -330,8 +371,7 @@ notices_are_due(const struct notices *s, uint64_t now_ms)
         now_ms < s->first_news_ms + s->grace_ms)
         return false;
     for (const struct notice *n = NULL; (n = notices_next(s, n)) != NULL;)
-        if (n->is_pending &&
-            (n->rank < RANK_QUEUE_PROBLEM || (has_budget && now_ms >= n->quiet_until_ms)))
+        if (n->is_pending && now_ms >= n->quiet_until_ms && (has_budget || is_exempt(n)))
             return true;
     return has_budget && s->omitted > 0;
 }
@@ -348,20 +388,20 @@ retire(struct notice *n)
 void
 notices_settle(struct notices *s, uint64_t now_ms)
 {
-    bool is_exempt = false;
+    bool is_free = false;
     for (struct notice *n = NULL; (n = notices_next(s, n)) != NULL;) {
         if (!n->is_pending)
             continue;
-        is_exempt |= n->rank < RANK_QUEUE_PROBLEM;
+        is_free |= is_exempt(n);
         n->is_pending = false;
         n->is_reported = true;
-        n->count = 0;
+        n->count = n->events = 0;
         if (n->rank == RANK_EVENT)
             n->quiet_until_ms = now_ms + REPEAT_PERIODS * s->grace_ms;
         else if (n->has_ended)
             retire(n);
     }
-    if (!is_exempt)
+    if (!is_free)
         s->budget_ms = max_u64(s->budget_ms, now_ms) + REFILL_PERIODS * s->grace_ms;
     s->omitted = s->first_news_ms = 0;
 }

@@ -12,7 +12,11 @@
  *      than the grace period.
  *   N3 A notification that repeats a reported one causes no message for 30 grace periods.
  *   N4 After a burst of five messages, queues cause one message in five grace periods. The problems of
- *      nodes and of the cluster are exempt, because N1 limits them. */
+ *      nodes and of the cluster are exempt, because N1 limits them. So is a past outage.
+ *
+ * A failed poll does not prove an outage, which is why N1 waits. The notification cluster.leader does
+ * prove one afterwards. It then ends the outage if that has started, and otherwise becomes the notice
+ * of a past outage. */
 #ifndef HF_CTL_COMMANDS_NOTICES_H
 #define HF_CTL_COMMANDS_NOTICES_H
 
@@ -25,7 +29,6 @@
 /* Further notices about queues are only counted. */
 #define NOTICES_MAX 20000
 
-/* Messages list their notices in this order. */
 enum notice_rank {
     RANK_OUTAGE, /* The cluster has no leader, or cannot be reached. */
     RANK_CLUSTER_PROBLEM,
@@ -38,11 +41,14 @@ struct notice {
     enum notice_rank rank;
     struct bytes fields; /* The latest problem or event, as a JSON object. */
     bool is_pending;
+    bool is_critical;       /* The only critical event is a past outage. */
+    uint64_t start_wall_ms; /* The start of the problem, or the first pending event. */
     /* For an event: */
+    uint64_t events;         /* The number of pending events. */
+    uint64_t down_ms;        /* A lower bound for the length of the latest past outage. */
     uint64_t count;          /* The sum of "count" in the details of the pending events. */
     uint64_t quiet_until_ms; /* See N3. */
     /* For a problem: */
-    bool is_critical;
     bool has_started;
     bool is_reported; /* True if a message has reported its start. */
     bool is_eased;    /* True if it continues as a warning that is not selected. */
@@ -50,7 +56,6 @@ struct notice {
     uint64_t poll;       /* The number of the last poll that found it. */
     uint64_t present_ms; /* For how long it has been observed. */
     uint64_t absent_ms;
-    uint64_t start_wall_ms;
     uint64_t last_wall_ms; /* When it was last observed. */
     bool has_ended;
     unsigned endings; /* How often it has recently ended (N1). */
@@ -67,6 +72,7 @@ struct notices {
     uint64_t poll;
     uint64_t poll_ms;
     bool had_leader;        /* True if the previous poll has reached a leader. */
+    uint64_t lost_ms;       /* Otherwise, the first of the polls that have reached none. */
     uint64_t news_ms;       /* When a notice last became pending. */
     uint64_t first_news_ms; /* The first such time since the last message, or 0. */
     uint64_t budget_ms;     /* The time at which a full burst is available again (N4). */
