@@ -266,7 +266,8 @@ check_waiting(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
                            sample_age_ms(f->delivered_ms, now_ms) >= WAIT_MS;
     bool is_slow = is_late && !has_no_consumer && p->severity[PROBLEM_FAILING] != SEVERITY_CRITICAL;
     bool is_growing = f->waiting >= f->earlier_waiting + GROWTH_MESSAGES;
-    set(p, PROBLEM_NO_CONSUMER, warn_if(is_late && has_no_consumer), since_ms);
+    set(p, PROBLEM_NO_CONSUMER, warn_if(is_late && has_no_consumer),
+        max_u64(since_ms, f->delivered_ms));
     set(p, PROBLEM_GROWING, warn_if(is_slow && is_growing), since_ms);
     set(p, PROBLEM_BACKLOG, warn_if(is_slow && !is_growing && f->oldest_age_ms >= BACKLOG_MS),
         since_ms);

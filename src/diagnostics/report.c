@@ -123,6 +123,8 @@ put_problem(struct report *r, const struct ranked *ranked, struct bytes *text)
     put_severity(w, p->severity[kind]);
     if (q != NULL)
         json_put_string(w, "queue", q->name);
+    if (q != NULL && declared_is_temporary(q))
+        json_put_bool(w, "temporary", true);
     if (of.node != NULL)
         json_put_u64(w, "node", of.node->id);
     json_put_u64(w, "since_ms", p->since_ms[kind % PROBLEM_SLOTS]);

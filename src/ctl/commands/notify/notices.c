@@ -21,6 +21,8 @@
 #define LOSS_PROBLEM   "messages-dropped"
 /* A longer time without a leader is no ordinary election. */
 #define OUTAGE_MS      5000
+/* A new leader raises the problem no-consumer only after it has measured for this long. */
+#define MEASURE_MS     60000
 
 struct identity {
     enum notice_rank rank;
@@ -230,6 +232,10 @@ is_selected(const struct notices *s, const struct json_object *problem)
     unsigned category = is_critical(problem) ? NOTIFY_CRITICAL : NOTIFY_WARNINGS;
     if (slice_equal_text(reply_text(problem, "kind"), LOSS_PROBLEM))
         category |= NOTIFY_LOSSES;
+    /* Clients routinely leave replies and events behind in temporary queues. */
+    if (slice_equal_text(reply_text(problem, "kind"), "no-consumer") &&
+        !reply_bool(problem, "temporary"))
+        category |= NOTIFY_NO_CONSUMER;
     return (s->categories & category) != 0 ||
            slice_equal_text(reply_text(problem, "kind"), "access-denied");
 }
@@ -257,8 +263,9 @@ observe_present(struct notices *s,
         return;
     }
     struct notice *n = store(s, id, fields);
+    uint64_t since_ms = reply_u64(problem, "since_ms");
     if (n->start_wall_ms == 0)
-        n->start_wall_ms = v->wall_ms;
+        n->start_wall_ms = since_ms != 0 ? min_u64(since_ms, v->wall_ms) : v->wall_ms;
     if (n->poll + 1 == s->poll)
         n->present_ms += v->elapsed_ms;
     if (is_critical(problem) && !n->is_critical) /* A warning that becomes critical starts again. */
@@ -286,6 +293,15 @@ is_of_missing_node(const struct notices *s, const struct notice *n)
     (void)snprintf(key, sizeof key, "node-down %" PRIu64, n->node);
     const struct notice *down = find(s, (struct identity){RANK_CLUSTER_PROBLEM, key});
     return down != NULL && down->poll == s->poll;
+}
+
+/* Returns true if the leader is too new to know whether the problem continues. */
+static bool
+is_unmeasured(const struct json_object *reply, const struct notice *n)
+{
+    uint64_t since_ms = reply_u64(reply, "measured_since_ms");
+    return slice_begins_with(slice_from_text(n->key), "no-consumer ") && since_ms != 0 &&
+           reply_u64(reply, "at_ms") < since_ms + MEASURE_MS;
 }
 
 static void
@@ -334,7 +350,7 @@ notices_observe(struct notices *s,
         if (n->rank == RANK_EVENT && !n->is_pending && now_ms >= n->quiet_until_ms)
             drop(s, n);
         else if (n->rank != RANK_EVENT && n->poll != s->poll && !may_be_unlisted &&
-                 !is_of_missing_node(s, n))
+                 !is_of_missing_node(s, n) && !is_unmeasured(reply, n))
             observe_absent(s, &v, n);
     }
     json_object_fini(&problem);

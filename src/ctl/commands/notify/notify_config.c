@@ -98,8 +98,8 @@ static unsigned
 parse_categories(const char *list)
 {
     /* The words are in the order of their bits. */
-    static const char *const words[] = {"critical", "dead-letters", "losses",
-                                        "tasks",    "failovers",    "warnings"};
+    static const char *const words[] = {"critical",  "dead-letters", "losses",  "tasks",
+                                        "failovers", "no-consumer",  "warnings"};
     unsigned all = 0;
     for (size_t size; *(list += strspn(list, ", ")) != '\0'; list += size) {
         unsigned bits = 0;
@@ -171,7 +171,7 @@ check(struct notify_config *c)
         return "HOLDFAST_CONSOLE_URL must be an https or http URL";
     if (c->categories == 0)
         return "--send and HOLDFAST_NOTIFY_SEND take a list of critical, dead-letters, losses, "
-               "tasks, failovers, warnings and all";
+               "tasks, failovers, no-consumer, warnings and all";
     return NULL;
 }
 
@@ -188,7 +188,7 @@ notify_config_get(const struct options *o, struct notify_config *ret)
                  .from = variable("HOLDFAST_MAIL_FROM")},
         .webhook = {.url = variable("HOLDFAST_WEBHOOK_URL"), .ca = ca},
         .console_url = variable("HOLDFAST_CONSOLE_URL"),
-        .send = send != NULL ? send : "critical,dead-letters,losses,tasks,failovers",
+        .send = send != NULL ? send : "critical,dead-letters,losses,tasks,failovers,no-consumer",
     };
     ret->categories = parse_categories(ret->send);
     const char *wrong = check(ret);

@@ -12,7 +12,8 @@ enum notify_category {
     NOTIFY_LOSSES = 4,
     NOTIFY_TASKS = 8,
     NOTIFY_FAILOVERS = 16,
-    NOTIFY_WARNINGS = 32,
+    NOTIFY_NO_CONSUMER = 32,
+    NOTIFY_WARNINGS = 64,
 };
 
 #define NOTIFY_RECIPIENTS_MAX 20
