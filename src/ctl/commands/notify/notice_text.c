@@ -1,6 +1,8 @@
 /* Words each notice as a title, a description and advice, and joins them into one message. */
 #include "ctl/commands/notify/notice_text.h"
 
+#include "base/mem.h"
+#include "base/minmax.h"
 #include "base/text/plural.h"
 #include "base/text/printable.h"
 #include "base/text/text.h"
@@ -9,6 +11,7 @@
 #include "ctl/cli/terminal.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define DETAILED_MAX   3 /* More notices of one kind become a summary. */
@@ -85,13 +88,6 @@ word_dead_letters(struct wording *w, uint64_t count)
     if (total > count)
         bytes_printf(&w->text, " It now has %" PRIu64 " dead letters.", total);
     bytes_put_u8(&w->text, '\n');
-    if (reply_bool(&w->details, "forwards")) {
-        advise(w,
-               "They went to its dead-letter exchange, which 'holdfastctl queue show NAME' names. "
-               "'holdfastctl problems' shows which queue holds them, and how to redrive them.");
-        w->name = slice_of(NULL, 0); /* The overview lists that queue. */
-        return;
-    }
     advise(w, "See the reasons with 'holdfastctl dlq groups --queue NAME', and fix the cause. Then "
               "run 'holdfastctl dlq redrive --queue NAME --all'.");
 }
@@ -349,49 +345,126 @@ put_title(struct bytes *out, const struct notice *n, const struct wording *w)
                  SLICE_ARGS(slice_of_bytes(&w->what)));
 }
 
+/* --- The order --- */
+
+/* A message lists its notices in this order, and its subject names the first. */
+enum importance {
+    ABOUT_CRITICAL,
+    ABOUT_OUTAGE_END,
+    ABOUT_LOSS,
+    ABOUT_NO_CONSUMER,
+    ABOUT_FAILURE,
+    ABOUT_CRITICAL_END,
+    ABOUT_WARNING,
+    ABOUT_OTHER_EVENT,
+    ABOUT_WARNING_END,
+};
+
+struct item {
+    const struct notice *notice;
+    enum importance importance;
+};
+
+static struct slice
+kind_of(const struct notice *n)
+{
+    return slice_of(n->key, strcspn(n->key, " "));
+}
+
+static bool
+is_failed_task(const struct notice *n)
+{
+    struct wording w;
+    wording_init(&w, n);
+    bool has_failed = slice_equal_text(reply_text(&w.details, "state"), "failed");
+    wording_fini(&w);
+    return has_failed;
+}
+
+static enum importance
+importance_of(const struct notice *n)
+{
+    static const struct {
+        const char *kind;
+        enum importance importance;
+    } kinds[] = {
+        {"messages-dropped", ABOUT_LOSS},    {"msg.expired", ABOUT_LOSS},
+        {"subscription.missed", ABOUT_LOSS}, {"notify.restored", ABOUT_LOSS},
+        {"no-consumer", ABOUT_NO_CONSUMER},  {"dlq.grown", ABOUT_FAILURE},
+        {"archive.trimmed", ABOUT_WARNING},  {"cluster.leader", ABOUT_WARNING},
+        {"notify.gap", ABOUT_WARNING},
+    };
+    if (n->has_ended)
+        return n->rank == RANK_OUTAGE ? ABOUT_OUTAGE_END
+               : n->is_critical       ? ABOUT_CRITICAL_END
+                                      : ABOUT_WARNING_END;
+    if (n->is_critical)
+        return n->rank == RANK_EVENT ? ABOUT_OUTAGE_END : ABOUT_CRITICAL;
+    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++)
+        if (slice_equal_text(kind_of(n), kinds[i].kind))
+            return kinds[i].importance;
+    if (n->rank != RANK_EVENT)
+        return ABOUT_WARNING;
+    return is_failed_task(n) ? ABOUT_FAILURE : ABOUT_OTHER_EVENT;
+}
+
+/* Returns 0 for two items that belong in one summary. */
+static int
+compare_kinds(const struct item *a, const struct item *b)
+{
+    if (a->importance != b->importance)
+        return compare_u64(a->importance, b->importance);
+    return a->notice->rank != b->notice->rank
+               ? compare_u64(a->notice->rank, b->notice->rank)
+               : slice_compare(kind_of(a->notice), kind_of(b->notice));
+}
+
+static int
+compare_items_cb(const void *left, const void *right)
+{
+    const struct item *a = left;
+    const struct item *b = right;
+    int order = compare_kinds(a, b);
+    if (order == 0)
+        order = compare_u64(b->notice->count, a->notice->count);
+    return order != 0 ? order : strcmp(a->notice->key, b->notice->key);
+}
+
+/* Returns the pending notices, the most important first. The caller frees the array. */
+static struct item *
+sort_pending(const struct notices *s, size_t *ret_count)
+{
+    struct item *items = mem_calloc(s->all.count + 1, sizeof *items);
+    *ret_count = 0;
+    for (const struct notice *n = NULL; (n = notices_next(s, n)) != NULL;)
+        if (n->is_pending)
+            items[(*ret_count)++] = (struct item){n, importance_of(n)};
+    qsort(items, *ret_count, sizeof *items, compare_items_cb);
+    return items;
+}
+
 /* --- The message --- */
 
 struct composer {
     struct notice_text *t;
-    const struct notices *s;
-    bool wants_ended;  /* Problems that have ended come after everything else. */
     uint64_t count;    /* The notices so far. */
     struct slice name; /* Their queue or topic if they all have the same, and otherwise empty. */
 };
 
-static const struct notice *
-next_pending(const struct composer *c, const struct notice *n)
-{
-    do
-        n = notices_next(c->s, n);
-    while (n != NULL && (!n->is_pending || n->has_ended != c->wants_ended));
-    return n;
-}
-
-static bool
-is_same_kind(const struct notice *a, const struct notice *b)
-{
-    return a->rank == b->rank && strncmp(a->key, b->key, strcspn(a->key, " ") + 1) == 0;
-}
-
-/* Writes the notices of one kind, which begin at `first`. Returns the notice that follows them. */
-static const struct notice *
-put_group(struct composer *c, const struct notice *first)
+/* Writes `size` notices of one kind. */
+static void
+put_group(struct composer *c, const struct item *items, size_t size)
 {
     struct bytes *body = &c->t->body;
-    const struct notice *end = first;
-    uint64_t size = 0;
-    for (; end != NULL && is_same_kind(first, end); end = next_pending(c, end))
-        size++;
-    const struct notice *n = first;
-    for (uint64_t i = 0; i < size && i <= NAMES_MAX; i++, n = next_pending(c, n)) {
+    for (size_t i = 0; i < size && i <= NAMES_MAX; i++) {
+        const struct notice *n = items[i].notice;
         struct wording w;
         wording_init(&w, n);
         if (c->count + i == 0)
             put_title(&c->t->subject, n, &w);
         c->name = c->count + i == 0 || slice_equal(c->name, w.name) ? w.name : slice_of(NULL, 0);
         if (i == 1 && size > DETAILED_MAX)
-            bytes_printf(body, "%" PRIu64 " more of this kind:\n", size - 1);
+            bytes_printf(body, "%zu more of this kind:\n", size - 1);
         put_title(body, n, &w);
         bytes_put_u8(body, '\n');
         if (i == 0 || size <= DETAILED_MAX)
@@ -399,11 +472,10 @@ put_group(struct composer *c, const struct notice *first)
         wording_fini(&w);
     }
     if (size > NAMES_MAX + 1)
-        bytes_printf(body, "and %" PRIu64 " others\n", size - NAMES_MAX - 1);
+        bytes_printf(body, "and %zu others\n", size - NAMES_MAX - 1);
     if (size > DETAILED_MAX)
         bytes_put_u8(body, '\n');
     c->count += size;
-    return end;
 }
 
 static void
@@ -427,14 +499,17 @@ notice_text_init(struct notice_text *t,
                  const char *cluster,
                  const char *console_url)
 {
-    struct composer c = {.t = t, .s = s};
+    struct composer c = {.t = t};
+    size_t count;
+    struct item *items = sort_pending(s, &count);
     *t = (struct notice_text){.subject = {0}};
     bytes_put_text(&t->subject, cluster[0] != '\0' ? "[Holdfast " : "[Holdfast");
     printable_put_inline(&t->subject, slice_from_text(cluster));
     bytes_put_text(&t->subject, "] ");
-    for (int pass = 0; pass < 2; pass++, c.wants_ended = true)
-        for (const struct notice *n = next_pending(&c, NULL); n != NULL;)
-            n = put_group(&c, n);
+    for (size_t end = 1; end <= count; end++)
+        if (end == count || compare_kinds(&items[end - 1], &items[end]) != 0)
+            put_group(&c, items + c.count, end - c.count);
+    mem_free(items);
     if (c.count == 0)
         bytes_printf(&t->subject, "%" PRIu64 " further notifications", s->omitted);
     else if (c.count + s->omitted > 1)
@@ -523,16 +598,17 @@ notice_text_put_webhook(const struct notice_text *t,
                         struct bytes *out)
 {
     struct json_writer w;
-    uint64_t count = 0;
+    size_t count;
+    struct item *items = sort_pending(s, &count);
     json_write_begin(&w, out);
     json_object_begin(&w, NULL);
     put_chat_text(t, cluster, &w);
     json_put_string(&w, "cluster", cluster);
     json_put_text(&w, "console", slice_of_bytes(&t->link));
     json_array_begin(&w, "events");
-    for (const struct notice *n = NULL; (n = notices_next(s, n)) != NULL;)
-        if (n->is_pending && count++ < WEBHOOK_EVENTS)
-            put_event(&w, n);
+    for (size_t i = 0; i < count && i < WEBHOOK_EVENTS; i++)
+        put_event(&w, items[i].notice);
+    mem_free(items);
     json_array_end(&w);
     json_put_u64(&w, "event_count", count + s->omitted);
     json_object_end(&w);
