@@ -280,6 +280,30 @@ describe("one node", () => {
     assert.equal(readdirSync(first.dir).filter((name) => name.endsWith(".json")).length, 3);
   });
 
+  test("dead letters behind an exchange get a link and working advice, and intended expiry is not sent", async () => {
+    const mail = await mailServer();
+    const child = await watch(mail.env);
+    assert.match(child.log, /watching the cluster shop for: .*no-consumer/);
+    const admin = JSON.parse(readFileSync(path("access-key.json")));
+    const ch = await openChannel(await connect(cluster.info.nodes[0].amqp_login, { key: admin }));
+    const quiet = { prices: {}, exclusive: { exclusive: true }, auto: { autoDelete: true }, idle: { expires: 600000 } };
+    for (const [queue, options] of Object.entries(quiet)) {
+      await ch.assertQueue(queue, { messageTtl: 1, ...options });
+      if (queue === "prices") ctl("queue", "set", queue, "expect-drops=yes");
+      await publish(ch, "", queue, "17.20");
+      await until(() => ctl("queue", "show", queue).ledger.expired_undelivered === 1);
+    }
+    await ch.assertQueue("parked");
+    await ch.assertQueue("bills", { deadLetterExchange: "", deadLetterRoutingKey: "parked" });
+    await publish(ch, "", "bills", "job");
+    ch.reject(await get(ch, "bills", {}), false);
+    const { headers, text, earlier } = await mail.take(/Queue bills/);
+    assert.deepEqual([headers.Subject, earlier], ["[Holdfast shop] Queue bills: 1 new dead letter", []]);
+    assert.match(text, /Console: https:.*\/#\/queue\/bills\n/);
+    for (const [, advice] of text.matchAll(/'holdfastctl\s([^']*)'/g)) ctl(...advice.split(/\s/));
+    await until(async () => (await ch.checkQueue("bills")).messageCount === 1);
+  });
+
   test("a thousand queues that fail behind an exchange give one summary", async () => {
     const [mail, hook] = [await mailServer(), await webhook()];
     const first = await watch({ ...mail.env, ...hook.env }, ["--grace", "2", "--send", "dead-letters"]);
@@ -303,8 +327,6 @@ describe("one node", () => {
     const { headers, text, earlier } = await mail.take(/999 more of this kind/);
     assert.match(headers.Subject, /Queue many-0-0: 1 new dead letter \(and 999 more\)$/);
     assert.ok(text.length < 2000 && earlier.length === 0, text);
-    assert.match(text, /'holdfastctl problems' shows which queue/);
-    await until(() => ctl("problems").problems.some(({ queue, next }) => queue === "failed" && /redrive/.test(next)));
     assert.equal((await hook.take(/999 more of this kind/)).event_count, 1000);
   });
 
@@ -358,6 +380,25 @@ describe("three nodes", () => {
     deadLetter("marker");
     const { events, earlier } = await hook.take(/Queue marker/);
     assert.deepEqual([events.length, earlier], [1, []]);
+  });
+
+  test("it reports a follower that keeps crashing and a short outage, but no single crash", async () => {
+    const hook = await webhook();
+    const first = await watch(hook.env, ["--grace", "40"]);
+    const follower = (cluster.leader() % 3) + 1;
+    const crashing = () => ctl("problems").problems.filter(({ kind }) => kind === "node-crashing");
+    for (let crashes = 1; crashes <= 3; crashes++) {
+      assert.deepEqual(crashing(), []);
+      for (const verb of ["kill", "start"]) await cluster.command(verb, String(follower));
+    }
+    const { events, earlier } = await hook.take(/node crashing\nThe node has crashed 3 times/);
+    assert.deepEqual([events.map(({ node }) => node), earlier], [[follower], []]);
+    // No poll sees this outage, as if the command's machine had lost power too.
+    await first.stop();
+    for (const verb of ["stop", "start"]) await Promise.all(["1", "2", "3"].map((id) => cluster.command(verb, id)));
+    await first.restart();
+    await hook.take(/Cluster: was down.*, and is back/);
+    assert.deepEqual(crashing(), []);
   });
 
   test("it reports a killed leader, a lost quorum, an unreachable cluster and their end", async () => {

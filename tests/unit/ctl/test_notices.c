@@ -5,6 +5,7 @@
 
 #include "suites.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -17,6 +18,8 @@
 #define NODE_DOWN(id)      REPLY(CRITICAL("node-down", "\"node\":" #id))
 #define FAILING            CRITICAL("deliveries-failing", "\"queue\":\"a\"")
 #define UNREACHABLE        "{\"problems\":[" CRITICAL("unreachable", "\"text\":\"\"") "]}"
+#define NO_CONSUMER(more)                                                                          \
+    "{\"kind\":\"no-consumer\",\"severity\":\"warn\",\"queue\":\"jobs\"" more "}"
 
 static struct notices s;
 static uint64_t now_ms;
@@ -63,12 +66,30 @@ run(const char *reply, unsigned secs)
 }
 
 static void
+add_event(const char *action, const char *name, const char *details)
+{
+    char event[256];
+    (void)snprintf(event, sizeof event,
+                   "{\"at_ms\":%" PRIu64 ",\"action\":\"%s\",\"name\":\"%s\",\"details\":{%s}}",
+                   now_ms, action, name, details);
+    notices_add_event(&s, slice_from_text(event), now_ms);
+}
+
+static void
 dead_letter(unsigned queue)
 {
-    char event[128];
-    (void)snprintf(event, sizeof event,
-                   "{\"action\":\"dlq.grown\",\"name\":\"q%u\",\"details\":{\"count\":1}}", queue);
-    notices_add_event(&s, slice_from_text(event), now_ms);
+    char name[16];
+    (void)snprintf(name, sizeof name, "q%u", queue);
+    add_event("dlq.grown", name, "\"count\":1");
+}
+
+static void
+elect(const char *reason, unsigned leaderless_ms)
+{
+    char details[128];
+    (void)snprintf(details, sizeof details, "\"node\":2,\"reason\":\"%s\",\"leaderless_ms\":%u",
+                   reason, leaderless_ms);
+    add_event("cluster.leader", "", details);
 }
 
 #define ASSERT_SENT(text) ck_assert_msg(strstr(sent, text) != NULL, "%s", sent)
@@ -76,8 +97,11 @@ dead_letter(unsigned queue)
 START_TEST(a_slow_rolling_restart_gives_no_message)
 {
     static const char *const steps[] = {NODE_DOWN(1), NODE_DOWN(2), NODE_DOWN(3)};
-    for (size_t i = 0; i < 3; i++)
-        ck_assert_uint_eq(run(UNREACHABLE, 10) + run(steps[i], 110), 0);
+    for (size_t i = 0; i < 3; i++) {
+        ck_assert_uint_eq(run(UNREACHABLE, 10), 0);
+        elect("shutdown", 40);
+        ck_assert_uint_eq(run(steps[i], 110), 0);
+    }
     ck_assert_uint_eq(run(HEALTHY, 600), 0);
     ck_assert_uint_eq(s.all.count, 0);
 }
@@ -177,6 +201,104 @@ START_TEST(queues_that_fail_in_turn_are_limited_but_do_not_delay_a_node)
 }
 END_TEST
 
+START_TEST(a_message_sums_up_the_events_of_a_burst)
+{
+    dead_letter(0);
+    ck_assert_uint_eq(run(HEALTHY, 5), 0);
+    add_event("dlq.grown", "q0", "\"count\":36,\"forwards\":true");
+    ck_assert_uint_eq(run(HEALTHY, 20), 1);
+    ASSERT_SENT("Queue q0: 37 new dead letters\n");
+    ASSERT_SENT(
+        "dlq redrive --queue q0 --all'.\nFrom 1970-01-01 00:00:01 UTC to 1970-01-01 00:00:06");
+}
+END_TEST
+
+START_TEST(an_outage_within_the_grace_period_is_reported_afterwards)
+{
+    static const struct {
+        unsigned unreachable_secs;
+        const char *reason;
+        unsigned leaderless_ms;
+        const char *subject;
+    } outages[] = {
+        {100, "start", 300, "] Cluster: was down for at least 1m35s, and is back\n"},
+        {0, "start", 300, "] Cluster: was down, and is back\n"},
+        {100, "shutdown", 40000, "] Cluster: was down for at least 40s, and is back\n"},
+        {100, "connection_lost", 4999, "] Cluster: failover to node 2\n"},
+    };
+    ck_assert_uint_eq(run(HEALTHY, 60) + run(UNREACHABLE, outages[_i].unreachable_secs), 0);
+    elect(outages[_i].reason, outages[_i].leaderless_ms);
+    ck_assert_uint_eq(run(HEALTHY, 30), 1);
+    ASSERT_SENT(outages[_i].subject);
+    ck_assert_uint_eq(run(HEALTHY, 7200), 0);
+}
+END_TEST
+
+START_TEST(short_outages_do_not_wait_for_queues_and_do_not_flood)
+{
+    unsigned count = 0;
+    for (unsigned queue = 0; queue < 6; queue++) {
+        dead_letter(queue);
+        (void)run(HEALTHY, 30);
+    }
+    for (int i = 0; i < 100; i++) {
+        elect("start", 300);
+        count += run(HEALTHY, 30);
+        ck_assert_uint_eq(count, 1);
+    }
+    ck_assert_uint_eq(run(HEALTHY, 7200), 1);
+    ASSERT_SENT("was down 99 times");
+}
+END_TEST
+
+START_TEST(the_end_of_a_lost_quorum_is_the_subject_of_one_prompt_message)
+{
+    ck_assert_uint_eq(run(UNREACHABLE, 600), 1);
+    elect("quorum_lost", 600000);
+    dead_letter(0);
+    ck_assert_uint_eq(run(HEALTHY, 30), 1);
+    ASSERT_SENT("] RESOLVED Cluster: unreachable (and 1 more)\n");
+    ck_assert_uint_eq(run(HEALTHY, 7200), 0);
+}
+END_TEST
+
+/* Each event is more important than all before it. */
+START_TEST(the_subject_names_the_most_important_notice)
+{
+    static const char *const events[][4] = {
+        {"task.end", "a", "\"task\":\"1\",\"kind\":\"move\",\"state\":\"finished\"",
+         "] Queue a: move"},
+        {"cluster.leader", "", "\"reason\":\"silent\"", "] Cluster: failover"},
+        {"task.end", "b", "\"task\":\"2\",\"kind\":\"move\",\"state\":\"failed\"",
+         "] Queue b: move"},
+        {"dlq.grown", "c", "\"count\":1", "] Queue c: 1 new"},
+        {"dlq.grown", "d", "\"count\":500", "] Queue d: 500 new"},
+        {"msg.expired", "e", "\"count\":2", "] Queue e: 2 messages expired"},
+        {"cluster.leader", "", "\"reason\":\"start\"", "] Cluster: was down"},
+    };
+    const int count = sizeof events / sizeof events[0];
+    for (int i = 0; i <= _i && i < count; i++)
+        add_event(events[i][0], events[i][1], events[i][2]);
+    ck_assert_uint_eq(run(_i < count ? HEALTHY : REPLY(FAILING), 30), 1);
+    ASSERT_SENT(_i < count ? events[_i][3] : "] CRITICAL Queue a");
+}
+END_TEST
+
+START_TEST(a_backlog_without_a_consumer_is_sent_but_a_deployment_is_not)
+{
+    ck_assert_uint_eq(run(REPLY(NO_CONSUMER("")), 110) + run(HEALTHY, 600), 0);
+    ck_assert_uint_eq(run(REPLY(NO_CONSUMER(",\"temporary\":true")), 600), 0);
+    ck_assert_uint_eq(run(REPLY(NO_CONSUMER(",\"since_ms\":7000")), 150), 1);
+    ASSERT_SENT("] WARNING Queue jobs: no consumer\n");
+    ASSERT_SENT("Since 1970-01-01 00:00:07 UTC");
+    /* In a rolling restart, each new leader needs a minute to find the problem. */
+    ck_assert_uint_eq(run("{\"leader\":2,\"at_ms\":60000,\"measured_since_ms\":1000}", 180), 0);
+    ck_assert_uint_eq(run(REPLY(NO_CONSUMER("")), 600), 0);
+    ck_assert_uint_eq(run(HEALTHY, 150), 1);
+    ASSERT_SENT("] RESOLVED Queue jobs: no consumer\n");
+}
+END_TEST
+
 START_TEST(notices_beyond_the_limit_are_counted)
 {
     for (unsigned queue = 0; queue < NOTICES_MAX + 7; queue++)
@@ -200,6 +322,12 @@ notices_suite(void)
     tcase_add_test(c, a_problem_within_an_hour_without_mail_survives_a_restart);
     tcase_add_test(c, a_thousand_queues_that_keep_failing_give_one_summary_per_hour);
     tcase_add_test(c, queues_that_fail_in_turn_are_limited_but_do_not_delay_a_node);
+    tcase_add_test(c, a_message_sums_up_the_events_of_a_burst);
+    tcase_add_loop_test(c, an_outage_within_the_grace_period_is_reported_afterwards, 0, 4);
+    tcase_add_test(c, short_outages_do_not_wait_for_queues_and_do_not_flood);
+    tcase_add_test(c, the_end_of_a_lost_quorum_is_the_subject_of_one_prompt_message);
+    tcase_add_loop_test(c, the_subject_names_the_most_important_notice, 0, 8);
+    tcase_add_test(c, a_backlog_without_a_consumer_is_sent_but_a_deployment_is_not);
     tcase_add_test(c, notices_beyond_the_limit_are_counted);
     suite_add_tcase(suite, c);
     return suite;

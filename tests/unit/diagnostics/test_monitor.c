@@ -165,7 +165,11 @@ START_TEST(missing_consumer_growth_and_stuck_consumer_are_reported)
     expect("'problem_count':0");
     pass(MINUTE_MS);
     report_problems(new_report(), NULL, NULL);
-    expect("[{'kind':'no-consumer','severity':'warn','queue':'demo'");
+    expect("[{'kind':'no-consumer','severity':'warn','queue':'demo','since_ms'");
+    world_queue(&w)->is_transient = true;
+    report_problems(new_report(), NULL, NULL);
+    world_queue(&w)->is_transient = false;
+    expect("'queue':'demo','temporary':true");
     subscribe(&w, 5);
     send_many(&w, 4 * API_ENTRIES);
     pass(MINUTE_MS);

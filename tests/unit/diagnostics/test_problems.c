@@ -49,6 +49,7 @@ static const struct {
     {{.waiting = 1, .oldest_age_ms = MINUTE_MS, .polls = 1}, ""},
     {{.waiting = 1, .oldest_age_ms = MINUTE_MS, .delivered_ms = NOW - 1000}, ""},
     {{.waiting = 99, .oldest_age_ms = DAY, .has_foreign_dead_letter = true}, ""},
+    {{.waiting = 99, .oldest_age_ms = DAY, .is_delay_queue = true}, ""},
     {{.waiting = 9, .oldest_age_ms = MINUTE_MS, .consumers = 1}, ""},
     {{.waiting = 15,
       .oldest_age_ms = DAY,
