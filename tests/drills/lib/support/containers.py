@@ -1,4 +1,5 @@
 """Functions that the `container` and `helm` drills share: checks, the image build, isolation and a publishing client."""
+import http.server
 import json
 import os
 import platform
@@ -164,6 +165,31 @@ def voters(members_json):
     """Returns the ids of the connected voters in the output of `cluster members --json`, which may be empty."""
     members = json.loads(members_json or "{}").get("members", [])
     return sorted(m["id"] for m in members if m["role"] in ("leader", "voter") and m["connected"])
+
+
+def receive_webhooks(port):
+    """Starts an HTTP server on all addresses of the drill's namespace. Returns the list to which it adds each text."""
+    texts = []
+
+    class Receiver(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            texts.append(json.loads(self.rfile.read(int(self.headers["Content-Length"])))["text"])
+            self.send_response(204)
+            self.end_headers()
+
+        def log_message(self, *_):
+            pass
+
+    threading.Thread(target=http.server.HTTPServer(("", port), Receiver).serve_forever, daemon=True).start()
+    return texts
+
+
+def write_notify_env(directory, key_command, webhook_url):
+    """Creates the key with a guide's command, and writes notify.env with a webhook in place of the mail server."""
+    key = json.loads(run("env", "--chdir", directory, "sh", "-c", f"{key_command.strip()} --json").stdout)
+    (directory / "notify.env").write_text(
+        f"HOLDFAST_ACCESS_KEY=notify:{key['secret']}\nHOLDFAST_WEBHOOK_URL={webhook_url}\n"
+    )
 
 
 class Publisher:
