@@ -239,7 +239,7 @@ watch_service(struct gateway *g, struct gateway_view view, uint64_t now_ms)
 static void
 use_lease(struct gateway *g, struct gateway_view view, uint64_t now_ms)
 {
-    if (view.is_leading && !view.is_fenced)
+    if (view.is_leading && !view.is_fenced && !view.is_leaving)
         g->current_until_ms = now_ms + gateway_lease_ms(g->options.election_ms);
     else if (g->state->applied >= g->awaited)
         g->current_until_ms = max_u64(g->current_until_ms, g->lease_end_ms);

@@ -73,6 +73,7 @@ struct gateway_view {
     uint64_t leader; /* 0 if no leader is known. */
     bool is_leading; /* True if this node's own broker is leading. */
     bool is_fenced;  /* True if it leads, but may have been replaced. */
+    bool is_leaving; /* True if it leads, but may have told a successor to start an election. */
 };
 
 /* Processes the received replies, switches to a new leader if this node has applied its

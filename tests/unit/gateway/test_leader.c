@@ -607,6 +607,19 @@ START_TEST(a_new_leader_honors_the_leases_of_its_predecessor)
 }
 END_TEST
 
+/* The successor may have been elected at once, and waits only for one lease period. */
+START_TEST(a_leader_that_does_not_hear_of_its_successor_may_not_deny)
+{
+    rig_run(1000);
+    rig->three.drops_timeout_now = true;
+    ck_assert_int_eq(replica_transfer(rig_replica(OLD), OTHER, rig->three.now_ms), ST_OK);
+    rig_run(gateway_lease_ms(rig->three.election_ms) + 10);
+    ck_assert(replica_is_transferring(rig_replica(OLD)) && !may_deny(OLD));
+    rig_run(3000);
+    ck_assert(may_deny(OLD));
+}
+END_TEST
+
 /* In the second case, queues are created all the time. */
 START_TEST(the_nodes_of_a_healthy_cluster_may_always_deny)
 {
@@ -835,6 +848,7 @@ gateway_leader_suite(void)
     tcase_add_test(t, a_brief_link_failure_closes_no_client);
     tcase_add_loop_test(t, a_node_that_lacks_a_confirmed_change_may_not_deny, 0, 15);
     tcase_add_test(t, a_new_leader_honors_the_leases_of_its_predecessor);
+    tcase_add_test(t, a_leader_that_does_not_hear_of_its_successor_may_not_deny);
     tcase_add_loop_test(t, the_nodes_of_a_healthy_cluster_may_always_deny, 0, 2);
     tcase_add_loop_test(t, an_unresponsive_node_gets_no_deliveries_until_it_is_back, CUT_UP,
                         CUT_BOTH + 1);
