@@ -206,10 +206,30 @@ START_TEST(a_message_sums_up_the_events_of_a_burst)
     dead_letter(0);
     ck_assert_uint_eq(run(HEALTHY, 5), 0);
     add_event("dlq.grown", "q0", "\"count\":36,\"forwards\":true");
-    ck_assert_uint_eq(run(HEALTHY, 20), 1);
+    ck_assert_uint_eq(run(HEALTHY, 25), 1);
     ASSERT_SENT("Queue q0: 37 new dead letters\n");
     ASSERT_SENT(
         "dlq redrive --queue q0 --all'.\nFrom 1970-01-01 00:00:01 UTC to 1970-01-01 00:00:06");
+}
+END_TEST
+
+/* The broker notifies a burst after 0, 2, 6, 12, 20, 30 and 42 seconds. */
+START_TEST(a_message_waits_for_a_burst_but_not_for_a_queue_that_keeps_failing)
+{
+    static const unsigned pauses_secs[] = {5, 5, 5, 5, 10, 15};
+    for (size_t i = 0; i < sizeof pauses_secs / sizeof pauses_secs[0]; i++) {
+        dead_letter(0);
+        ck_assert_uint_eq(run(HEALTHY, pauses_secs[i]), 0);
+    }
+    dead_letter(0);
+    ck_assert_uint_eq(run(HEALTHY, 5), 1);
+    ASSERT_SENT("Queue q0: 7 new dead letters\n");
+    /* Its further notifications do not delay other messages. */
+    dead_letter(1);
+    for (unsigned secs = 0; secs <= 20; secs += POLL_SECS) {
+        dead_letter(0);
+        ck_assert_uint_eq(run(HEALTHY, POLL_SECS), secs == 20);
+    }
 }
 END_TEST
 
@@ -323,6 +343,7 @@ notices_suite(void)
     tcase_add_test(c, a_thousand_queues_that_keep_failing_give_one_summary_per_hour);
     tcase_add_test(c, queues_that_fail_in_turn_are_limited_but_do_not_delay_a_node);
     tcase_add_test(c, a_message_sums_up_the_events_of_a_burst);
+    tcase_add_test(c, a_message_waits_for_a_burst_but_not_for_a_queue_that_keeps_failing);
     tcase_add_loop_test(c, an_outage_within_the_grace_period_is_reported_afterwards, 0, 4);
     tcase_add_test(c, short_outages_do_not_wait_for_queues_and_do_not_flood);
     tcase_add_test(c, the_end_of_a_lost_quorum_is_the_subject_of_one_prompt_message);

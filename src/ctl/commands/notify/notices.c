@@ -13,6 +13,7 @@
 
 #define KEY_BYTES      400
 #define GATHER_DIVISOR 6
+#define EXTEND_DIVISOR 5
 #define REPEAT_PERIODS 30
 #define ENDINGS_MAX    5 /* This many doublings exceed REPEAT_PERIODS. */
 #define BURST_MESSAGES 5
@@ -196,6 +197,9 @@ notices_add_event(struct notices *s, struct slice event, uint64_t now_ms)
         n->is_critical = is_outage;
         n->down_ms = is_outage ? measure_outage_ms(s, &details) : 0;
         make_pending(s, n, now_ms);
+        if (now_ms >= n->quiet_until_ms) /* See N2. */
+            s->news_ms = max_u64(s->news_ms,
+                                 min_u64(now_ms, s->first_news_ms + s->grace_ms / EXTEND_DIVISOR));
     }
     json_object_fini(&o);
     json_object_fini(&details);

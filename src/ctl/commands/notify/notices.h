@@ -9,7 +9,8 @@
  *      Every problem ends only after it has been absent for that long. That time doubles whenever
  *      the problem returns within 30 grace periods, up to that length.
  *   N2 A message waits until nothing new has come for a sixth of the grace period, but not for longer
- *      than the grace period.
+ *      than the grace period. A further event of a pending notice is new too, so that a burst is counted
+ *      in full. It extends the wait by at most a fifth of that period, because a queue may keep failing.
  *   N3 A notification that repeats a reported one causes no message for 30 grace periods.
  *   N4 After a burst of five messages, queues cause one message in five grace periods. The problems of
  *      nodes and of the cluster are exempt, because N1 limits them. So is a past outage.
@@ -73,7 +74,7 @@ struct notices {
     uint64_t poll_ms;
     bool had_leader;        /* True if the previous poll has reached a leader. */
     uint64_t lost_ms;       /* Otherwise, the first of the polls that have reached none. */
-    uint64_t news_ms;       /* When a notice last became pending. */
+    uint64_t news_ms;       /* When something new last came (N2). */
     uint64_t first_news_ms; /* The first such time since the last message, or 0. */
     uint64_t budget_ms;     /* The time at which a full burst is available again (N4). */
 };
