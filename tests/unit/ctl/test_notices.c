@@ -264,10 +264,23 @@ START_TEST(short_outages_do_not_wait_for_queues_and_do_not_flood)
     for (int i = 0; i < 100; i++) {
         elect("start", 300);
         count += run(HEALTHY, 30);
-        ck_assert_uint_eq(count, 1);
+        ck_assert_uint_ge(count, 1);
     }
+    ck_assert_uint_eq(count, 5); /* The pauses were 2, 4, 8 and 16 minutes. */
     ck_assert_uint_eq(run(HEALTHY, 7200), 1);
-    ASSERT_SENT("was down 99 times");
+    ASSERT_SENT("was down 39 times");
+    (void)run(HEALTHY, 3600);
+    ck_assert_uint_eq(s.all.count, 0);
+}
+END_TEST
+
+START_TEST(an_outage_soon_after_a_planned_restart_is_reported_at_once)
+{
+    for (int i = 0; i < 2; i++) {
+        elect("start", 300);
+        ck_assert_uint_eq(run(HEALTHY, 30), 1);
+        ck_assert_uint_eq(run(HEALTHY, 120), 0);
+    }
 }
 END_TEST
 
@@ -346,6 +359,7 @@ notices_suite(void)
     tcase_add_test(c, a_message_waits_for_a_burst_but_not_for_a_queue_that_keeps_failing);
     tcase_add_loop_test(c, an_outage_within_the_grace_period_is_reported_afterwards, 0, 4);
     tcase_add_test(c, short_outages_do_not_wait_for_queues_and_do_not_flood);
+    tcase_add_test(c, an_outage_soon_after_a_planned_restart_is_reported_at_once);
     tcase_add_test(c, the_end_of_a_lost_quorum_is_the_subject_of_one_prompt_message);
     tcase_add_loop_test(c, the_subject_names_the_most_important_notice, 0, 8);
     tcase_add_test(c, a_backlog_without_a_consumer_is_sent_but_a_deployment_is_not);

@@ -308,14 +308,20 @@ is_unmeasured(const struct json_object *reply, const struct notice *n)
            reply_u64(reply, "at_ms") < since_ms + MEASURE_MS;
 }
 
+/* Returns the grace period, doubled for each recent ending (N1 and N3). */
+static uint64_t
+backoff_ms(const struct notices *s, const struct notice *n)
+{
+    return min_u64(s->grace_ms << n->endings, REPEAT_PERIODS * s->grace_ms);
+}
+
 static void
 observe_absent(struct notices *s, const struct observation *v, struct notice *n)
 {
     if (s->had_leader && n->poll + 1 != s->poll)
         n->absent_ms += v->elapsed_ms;
     uint64_t memory_ms = REPEAT_PERIODS * s->grace_ms;
-    if (n->has_started && !n->has_ended &&
-        n->absent_ms >= min_u64(s->grace_ms << n->endings, memory_ms)) {
+    if (n->has_started && !n->has_ended && n->absent_ms >= backoff_ms(s, n)) {
         n->has_ended = true;
         make_pending(s, n, v->now_ms);
     } else if (!n->has_started && n->absent_ms >= s->grace_ms) {
@@ -351,7 +357,8 @@ notices_observe(struct notices *s,
         next = notices_next(s, n);
         bool may_be_unlisted = unlisted > 0 && (is_critical(&problem) || !n->is_critical) &&
                                n->rank == RANK_QUEUE_PROBLEM;
-        if (n->rank == RANK_EVENT && !n->is_pending && now_ms >= n->quiet_until_ms)
+        uint64_t memory_ms = n->endings > 0 ? REPEAT_PERIODS * s->grace_ms : 0;
+        if (n->rank == RANK_EVENT && !n->is_pending && now_ms >= n->quiet_until_ms + memory_ms)
             drop(s, n);
         else if (n->rank != RANK_EVENT && n->poll != s->poll && !may_be_unlisted &&
                  !is_of_missing_node(s, n) && !is_unmeasured(reply, n))
@@ -416,10 +423,14 @@ notices_settle(struct notices *s, uint64_t now_ms)
         n->is_pending = false;
         n->is_reported = true;
         n->count = n->events = 0;
-        if (n->rank == RANK_EVENT)
+        if (n->rank == RANK_EVENT && n->is_critical) {
+            n->quiet_until_ms = now_ms + backoff_ms(s, n);
+            n->endings += n->endings < ENDINGS_MAX;
+        } else if (n->rank == RANK_EVENT) {
             n->quiet_until_ms = now_ms + REPEAT_PERIODS * s->grace_ms;
-        else if (n->has_ended)
+        } else if (n->has_ended) {
             retire(n);
+        }
     }
     if (!is_free)
         s->budget_ms = max_u64(s->budget_ms, now_ms) + REFILL_PERIODS * s->grace_ms;

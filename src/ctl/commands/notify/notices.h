@@ -11,7 +11,8 @@
  *   N2 A message waits until nothing new has come for a sixth of the grace period, but not for longer
  *      than the grace period. A further event of a pending notice is new too, so that a burst is counted
  *      in full. It extends the wait by at most a fifth of that period, because a queue may keep failing.
- *   N3 A notification that repeats a reported one causes no message for 30 grace periods.
+ *   N3 A notification that repeats a reported one causes no message for 30 grace periods. For a past
+ *      outage, that time begins with one grace period and doubles as in N1.
  *   N4 After a burst of five messages, queues cause one message in five grace periods. The problems of
  *      nodes and of the cluster are exempt, because N1 limits them. So is a past outage.
  *
@@ -59,7 +60,7 @@ struct notice {
     uint64_t absent_ms;
     uint64_t last_wall_ms; /* When it was last observed. */
     bool has_ended;
-    unsigned endings; /* How often it has recently ended (N1). */
+    unsigned endings; /* How often it has recently ended (N1). A past outage uses this too. */
     char key[];       /* The kind or action, a space, and the subject. */
 };
 
