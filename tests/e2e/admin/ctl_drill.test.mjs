@@ -129,6 +129,7 @@ test("a problem of a node stops the drill before the next transfer, unlike a pro
     { kind: "certificate", severity: "warn", node: 1 },
     { kind: "logins-failing", severity: "warn" },
     { kind: "two-voters", severity: "warn" },
+    { kind: "node-crashing", severity: "critical", node: 2 },
   ];
   const socket = await edited(t, (command, json) => {
     if (command === "problem list") json.problems = problems;

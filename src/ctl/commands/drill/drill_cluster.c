@@ -85,7 +85,8 @@ has_text(const struct json_object *o, const char *key, const char *text)
 
 /* --- Health --- */
 
-/* Returns false for the problems of queues and clients, and for warnings about the future. */
+/* Returns false for the problems of queues and clients, for warnings about the future, and for past
+ * crashes, which the operator may have caused for earlier drills. */
 static bool
 is_risk(const struct json_object *problem)
 {
@@ -93,7 +94,8 @@ is_risk(const struct json_object *problem)
                        has_text(problem, "kind", "disk-low") ||
                        has_text(problem, "kind", "disk-filling");
     if (json_find(problem, "queue") != NULL || has_text(problem, "kind", "quota-exceeded") ||
-        has_text(problem, "kind", "logins-failing") || has_text(problem, "kind", "two-voters"))
+        has_text(problem, "kind", "logins-failing") || has_text(problem, "kind", "two-voters") ||
+        has_text(problem, "kind", "node-crashing"))
         return false;
     return !is_forecast || has_text(problem, "severity", "critical");
 }
