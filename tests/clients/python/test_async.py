@@ -94,6 +94,22 @@ class Asyncio(Case):
 
         self.run_with_queue(test)
 
+    def test_a_handler_that_exits_fails_its_job(self):
+        async def test(client, queue):
+            retried = asyncio.Event()
+
+            async def handle(message):
+                if message.deliveries == 1:
+                    raise SystemExit(3)
+                retried.set()
+
+            await queue.publish("a")
+            await queue.consume(handle)
+            await retried.wait()
+
+        with self.assertLogs("holdfast", "ERROR"):
+            self.run_with_queue(test)
+
     def test_an_output_is_published_with_the_ack_and_cannot_follow_it(self):
         async def test(client, queue):
             handled = asyncio.Queue()

@@ -1,5 +1,6 @@
 """Tests the synchronous API with threads, forks, signals and the exit of the interpreter."""
 
+import asyncio
 import pickle
 import signal
 import socket
@@ -91,6 +92,22 @@ class Threads(Case):
         with self.assertLogs("holdfast", "ERROR"):
             queue.consume(handle)
             self.expect_counters(queue, dead_letter=2)
+
+    def test_an_async_handler_that_exits_fails_its_job_and_leaves_the_client_working(self):
+        async def leave(error):
+            raise error
+
+        async def handle(message):
+            error = {"exit": SystemExit(3), "interrupt": KeyboardInterrupt()}[message.key]
+            await (asyncio.create_task(leave(error)) if message.body == "in a task" else leave(error))
+
+        queue = self.client.declare_queue(self.prefix + "once", max_deliveries=1)
+        for key in ("exit", "interrupt"):
+            queue.publish_many(["directly", "in a task"], key=key)
+        with self.assertLogs("holdfast", "ERROR"):
+            queue.consume(handle)
+            self.expect_counters(queue, dead_letter=4)
+        self.assertIn("SystemExit: 3", ctl("dlq", "list", "--queue", queue.name))
 
     def test_invalid_arguments_are_rejected_before_anything_is_sent(self):
         def generator(message):

@@ -123,7 +123,12 @@ class Background:
 
     def _main(self) -> None:
         with self.busy, asyncio.Runner(loop_factory=lambda: self._loop) as runner:
-            runner.run(self._should_exit.wait())
+            while not self._should_exit.is_set():
+                # asyncio stops the loop if a task of a handler or a callback raises one of these exceptions.
+                try:
+                    runner.run(self._should_exit.wait())
+                except (SystemExit, KeyboardInterrupt):
+                    logger.exception("a task or a callback cannot end the process: call client.stop() instead")
 
 
 @atexit.register

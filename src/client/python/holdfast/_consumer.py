@@ -257,7 +257,11 @@ class Dispatcher:
             if inspect.isawaitable(result):
                 await self._await_handler(call, result)
             return error
-        except (Exception, asyncio.CancelledError) as raised:  # other code may cancel a task that the handler awaits
+        except GeneratorExit:  # the interpreter is discarding this coroutine
+            raise
+        except BaseException as raised:  # this includes SystemExit, and the cancellation of a task that is awaited
+            if isinstance(raised, KeyboardInterrupt) and threading.current_thread() is threading.main_thread():
+                raise  # Ctrl-C has interrupted the application's event loop
             return raised
 
     async def _await_handler(self, call: _Call, result: Awaitable[object]) -> None:
