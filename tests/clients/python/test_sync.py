@@ -7,6 +7,7 @@ import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from queue import SimpleQueue
+from types import MappingProxyType
 from unittest import mock
 
 from support import WAIT_SECS, Case, ctl, long
@@ -129,6 +130,12 @@ class Threads(Case):
             with self.assertRaises(holdfast.HoldfastError) as caught:
                 call()
             self.assertEqual(caught.exception.code, holdfast.Code.INVALID)
+
+    def test_every_mapping_is_sent_as_json(self):
+        received = SimpleQueue()
+        self.queue.publish(MappingProxyType({"number": 7}))
+        self.queue.consume(received.put)
+        self.assertEqual(received.get(timeout=WAIT_SECS).json(), {"number": 7})
 
     def test_retry_takes_the_reason_first_like_reject(self):
         retry = pickle.loads(pickle.dumps(holdfast.Retry("rate limited", after=30)))

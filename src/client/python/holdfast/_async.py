@@ -101,7 +101,7 @@ class AsyncTopic:
         The options and the timeout apply to each message. The call is not atomic. If any message fails, it raises
         PublishManyError, which has the outcome of every message.
         """
-        check(not isinstance(messages, str | bytes | dict), "publish_many needs a list of messages, not one message")
+        check(not isinstance(messages, str | bytes | Mapping), "publish_many needs a list of messages, not one message")
         return await self._client._publisher(self._prefix + self.name).publish_many(messages, options, timeout)
 
     async def declare_schedule(

@@ -19,7 +19,7 @@ NO_SUCH_JOB, JOB_IN_FLIGHT = 226, 227
 
 CancelResult = Literal["cancelled", "not_found", "in_flight"]
 RescheduleResult = Literal["rescheduled", "not_found", "in_flight"]
-ScheduleBody = str | dict[str, Any] | list[Any]
+ScheduleBody = str | Mapping[str, Any] | list[Any]
 
 
 @dataclass(frozen=True)

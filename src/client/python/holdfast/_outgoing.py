@@ -22,8 +22,8 @@ WIRE_NAMES = {
 }
 EPOCH = datetime.fromtimestamp(0, UTC)
 
-Body = str | bytes | dict[str, Any] | list[Any]
-"""A message body. A dict or a list is sent as JSON, with the attribute content-type: application/json."""
+Body = str | bytes | Mapping[str, Any] | list[Any]
+"""A message body. A mapping, such as a TypedDict, or a list is sent as JSON, with content-type: application/json."""
 
 
 class PublishOptions(TypedDict, total=False):
@@ -111,11 +111,11 @@ def _to_fields(options: PublishOptions) -> Frame:
 
 
 def _to_frame(body: Body, frame: Frame) -> Frame:
-    if isinstance(body, (dict, list)):
-        body = to_json(body)
+    if not isinstance(body, (str, bytes)):
+        if not isinstance(body, (dict, list, Mapping)):
+            raise HoldfastError(Code.INVALID, f"the body must be str, bytes, dict or list, not {type(body).__name__}")
+        body = to_json(body if isinstance(body, (dict, list)) else dict(body))
         frame.setdefault("attributes", {}).setdefault("content-type", "application/json")
-    elif not isinstance(body, (str, bytes)):
-        raise HoldfastError(Code.INVALID, f"the body must be str, bytes, dict or list, not {type(body).__name__}")
     size = len(body.encode() if isinstance(body, str) else body)
     for name, value in frame.get("attributes", {}).items():
         check(isinstance(name, str) and isinstance(value, str), f"the attribute {name!r} must be a string")

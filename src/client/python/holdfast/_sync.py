@@ -96,7 +96,7 @@ class Topic:
         The options and the timeout apply to each message. The call is not atomic. If any message fails, it raises
         PublishManyError, which has the outcome of every message.
         """
-        check(not isinstance(messages, str | bytes | dict), "publish_many needs a list of messages, not one message")
+        check(not isinstance(messages, str | bytes | Mapping), "publish_many needs a list of messages, not one message")
         # The iteration happens in the caller's thread, because it may block or use that thread's database connection.
         items = list(messages)
         return self._client._call(lambda client: self._handle(client).publish_many(items, timeout=timeout, **options))
