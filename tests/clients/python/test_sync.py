@@ -205,7 +205,7 @@ class Processes(Case):
             context = multiprocessing.get_context("fork")
 
             def handle(message):
-                while signal.getsignal(signal.SIGTERM) == signal.SIG_DFL:  # run() has not started yet
+                while signal.getsignal(signal.SIGTERM).__name__ != "on_signal":  # run() has not started yet
                     time.sleep(0.01)
                 started = context.Event()
                 child = context.Process(target=lambda: (started.set(), time.sleep(600)))
@@ -228,7 +228,7 @@ class Processes(Case):
         process = self.script(
             """
             def handle(message):
-                while signal.getsignal(signal.SIGTERM) == signal.SIG_DFL:  # run() has not started yet
+                while signal.getsignal(signal.SIGTERM).__name__ != "on_signal":  # run() has not started yet
                     time.sleep(0.01)
                 print("started")
                 while not client._background().client._closing:
@@ -261,6 +261,77 @@ class Processes(Case):
         process.popen.terminate()
         self.assertIn("returned", process.finish())
         self.expect_counters(messages=2, unacknowledged=0, saved_sessions=0)
+
+    def signal_before_run(self, number, rest):
+        """Starts a worker that gets the signal while its first job runs, and then executes the statement `rest`."""
+        self.queue.publish_many(["first", "second"])
+        return self.script(
+            f"""
+            started, is_signalled = threading.Event(), threading.Event()
+
+            def handle(message):
+                started.set()
+                is_signalled.wait()
+                print("finished", message.body)
+
+            queue.consume(handle)
+            started.wait()
+            signal.raise_signal({number})
+            queue.info()  # the client is still open
+            is_signalled.set()
+            {rest}
+        """
+        )
+
+    def test_a_signal_before_run_lets_the_running_handler_finish(self):
+        for number in (signal.SIGINT, signal.SIGTERM):
+            self.queue = self.client.declare_queue(self.prefix + number.name)
+            process = self.signal_before_run(number, "client.run(); print('returned')")
+            self.assertEqual(process.finish(), "finished first\nreturned\n")
+            self.expect_counters(messages=1, unacknowledged=0, saved_sessions=0)
+
+    @long
+    def test_a_signal_ends_a_program_that_never_calls_run_after_its_handler(self):
+        for number in (signal.SIGINT, signal.SIGTERM):
+            self.queue = self.client.declare_queue(self.prefix + number.name)
+            process = self.signal_before_run(number, "time.sleep(600)")
+            self.assertEqual(process.popen.wait(WAIT_SECS), -number)
+            self.expect_counters(messages=1, unacknowledged=0, saved_sessions=0)
+
+    @long
+    def test_sigterm_before_the_run_of_an_asyncio_client_lets_the_running_handler_finish(self):
+        self.queue.publish_many(["first", "second"])
+        output = self.script(
+            """
+            async def main():
+                async def handle(message):
+                    signal.raise_signal(signal.SIGTERM)
+                    await jobs.info()
+                    finished.set()
+
+                client, finished = holdfast.AsyncClient(), asyncio.Event()
+                jobs = client.queue(queue.name)
+                await jobs.consume(handle)
+                await finished.wait()
+                await client.run()
+
+            asyncio.run(main())
+            print(signal.getsignal(signal.SIGTERM) is signal.SIG_DFL)
+        """
+        ).finish()
+        self.assertEqual(output, "True\n")
+        self.expect_counters(messages=1, unacknowledged=0, saved_sessions=0)
+
+    @long
+    def test_consume_leaves_the_signal_handlers_of_the_application_alone(self):
+        output = self.script(
+            """
+            signal.signal(signal.SIGTERM, lambda *_: print("own"))
+            queue.consume(print)
+            signal.raise_signal(signal.SIGTERM)
+        """
+        ).finish()
+        self.assertEqual(output, "own\n")
 
     @long
     def test_the_exit_of_the_interpreter_drains_a_consumer(self):

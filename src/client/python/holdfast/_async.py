@@ -19,7 +19,7 @@ from ._options import ClientOptions, Duration, Options, logger, read_options, to
 from ._outgoing import Body, Outgoing, PublishOptions
 from ._publisher import Publisher
 from ._reconnector import TOPIC_PREFIX, Cluster
-from ._signals import stop_on_signals
+from ._signals import hold_signals, is_signal_held, repeat_held_signal, stop_on_signals
 from ._threads import call_on_loop
 
 MAX_IDLE_PUBLISHERS = 256  # with this many publishers, a new one replaces an idle one
@@ -219,6 +219,8 @@ class AsyncClient:
         self._pid = os.getpid()
         self._publishers: dict[str, Publisher] = {}
         self._dispatchers: set[Dispatcher] = set()
+        self._has_consumed = False
+        self._repeating: asyncio.Task[None] | None = None  # the task of repeat_held_signal()
         self._failure: HoldfastError | None = None  # the error of the first consumer that ended by itself
         self._should_end = asyncio.Event()  # set when a consumer fails or the shutdown starts
         self._closing: asyncio.Task[HoldfastError | None] | None = None
@@ -322,15 +324,13 @@ class AsyncClient:
         """
         self._check_loop()
         check_not_in_handler(self._dispatchers)
-        if handle_signals:
-            with stop_on_signals(self._stop_soon):
-                return await self.run(handle_signals=False)
-        if not self._dispatchers and not self._should_end.is_set():
+        if not self._has_consumed and not self._should_end.is_set():
             logger.warning("run() was called, but this process has no consumer: call consume() first, after any fork")
-        try:
-            await self._should_end.wait()
-        finally:
-            await self.close()
+        with stop_on_signals(self._stop_soon, handle_signals):
+            try:
+                await self._should_end.wait()
+            finally:
+                await self.close()
         if self._failure:
             raise self._failure
 
@@ -407,10 +407,14 @@ class AsyncClient:
     async def _consume(self, name: str, options: ConsumerOptions) -> AsyncConsumer:
         cluster = self._open_cluster()
         check(not self._closing, "the client is closing", Code.CLOSED)
+        hold_signals(self)
+        self._has_consumed = True
         dispatcher = Dispatcher(cluster, name, options)
         self._dispatchers.add(dispatcher)
         dispatcher.done.add_done_callback(lambda _: self._on_consumer_ended(dispatcher))
         await dispatcher.wait_until_started()
+        if is_signal_held():
+            dispatcher.stop(self._grace_period(None))
         return AsyncConsumer(self, dispatcher)
 
     def _on_consumer_ended(self, dispatcher: Dispatcher) -> None:
@@ -426,6 +430,18 @@ class AsyncClient:
     def _stop_soon(self, skip_grace_period: bool) -> None:
         assert self._loop
         call_on_loop(self._loop, lambda: self._start_closing(self._grace_period(0 if skip_grace_period else None)))
+
+    def _stop_consumers_soon(self) -> None:
+        """Responds to a signal before run(). The client stays open, so that the program can continue its startup."""
+
+        def stop_consumers() -> None:
+            for dispatcher in self._dispatchers:
+                if dispatcher.has_started:  # otherwise, _consume() stops it after the login
+                    dispatcher.stop(self._grace_period(None))
+            self._repeating = asyncio.create_task(repeat_held_signal())
+
+        assert self._loop
+        call_on_loop(self._loop, stop_consumers)
 
     def _start_closing(self, grace_period: float) -> asyncio.Task[HoldfastError | None]:
         for dispatcher in self._dispatchers:

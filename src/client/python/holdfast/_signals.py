@@ -1,37 +1,117 @@
-"""Turns SIGINT and SIGTERM into a graceful shutdown while run() is active.
+"""Turns SIGINT and SIGTERM into a graceful shutdown, from the first consume() until the end of run().
+
+Before run(), the library cannot know whether the program will call it. A signal then stops the consumers and is held.
+If run() follows, it takes the signal over. Otherwise the signal is repeated, and has its usual effect.
 
 The handlers are installed with signal.signal(), also for asyncio. An event loop's add_signal_handler() reports signals
 through a socket that child processes inherit, so a signal to a child would stop the parent.
 """
 
+import asyncio
 import os
 import signal
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Any
+from typing import TYPE_CHECKING, Any
+from weakref import WeakSet
 
-_previous: dict[int, Any] = {}  # the replaced handlers by signal number
+if TYPE_CHECKING:
+    from ._async import AsyncClient
+
+HOLD_SECS = 2  # the time that a program gets to reach run() after a held signal has stopped its consumers
+DEFAULT_HANDLERS = {signal.SIGINT: signal.default_int_handler, signal.SIGTERM: signal.SIG_DFL}
+
+_replaced: dict[int, tuple[Any, Any]] = {}  # the previous handler and the library's handler, by signal number
+_is_in_run = False
+_clients: "WeakSet[AsyncClient]" = WeakSet()  # the clients whose consumers a signal before run() stops
+_held: int | None = None
+_is_repeated = False  # the library has repeated the held signal
+
+
+def _install(number: signal.Signals, handler: Callable[[int, Any], None]) -> None:
+    previous = signal.signal(number, handler)
+    _replaced[number] = DEFAULT_HANDLERS[number] if previous is _on_signal_before_run else previous, handler
 
 
 def _restore() -> None:
-    for number, handler in list(_previous.items()):
-        signal.signal(number, signal.SIG_DFL if handler is None else handler)
-    _previous.clear()
+    """Removes the library's handlers, unless the application has replaced them, and forgets a held signal."""
+    global _held, _is_in_run, _is_repeated
+    for number, (previous, own) in list(_replaced.items()):
+        if signal.getsignal(number) is own:
+            signal.signal(number, signal.SIG_DFL if previous is None else previous)
+    _replaced.clear()
+    _held, _is_in_run, _is_repeated = None, False, False
+
+
+def _reset_in_child() -> None:
+    """A process that a handler forks has no consumers, so it must remain possible to terminate it."""
+    _restore()
+    _clients.clear()
 
 
 if hasattr(os, "register_at_fork"):
-    # A process that a handler forks has no consumers, so it must remain possible to terminate it.
-    os.register_at_fork(after_in_child=_restore)
+    os.register_at_fork(after_in_child=_reset_in_child)
+
+
+def _may_install() -> bool:
+    return threading.current_thread() is threading.main_thread() and not _is_in_run
+
+
+def hold_signals(client: "AsyncClient") -> None:
+    """Makes a signal before run() stop the client's consumers. Leaves the application's own signal handlers alone.
+
+    Does nothing outside the main thread.
+    """
+    if _may_install():
+        _clients.add(client)
+        for number, default in DEFAULT_HANDLERS.items():
+            if signal.getsignal(number) is default:
+                _install(number, _on_signal_before_run)
+
+
+def is_signal_held() -> bool:
+    return _held is not None
+
+
+def _on_signal_before_run(number: int, frame: Any) -> None:
+    global _held
+    consuming = [client for client in _clients if client._dispatchers]
+    if consuming and _held is None:
+        _held = number
+        for client in consuming:
+            client._stop_consumers_soon()
+        return
+    is_installed = signal.getsignal(number) is _on_signal_before_run  # otherwise another handler has called this one
+    _restore()
+    if number == signal.SIGINT:
+        signal.default_int_handler(number, frame)
+    elif is_installed:
+        signal.signal(number, signal.SIG_DFL)
+        signal.raise_signal(number)
+
+
+async def repeat_held_signal() -> None:
+    """Waits until the consumers have ended, and then repeats the held signal unless run() takes it over in time."""
+    global _is_repeated
+    idle_secs = 0.0
+    while _held is not None and not _is_repeated:
+        if idle_secs >= HOLD_SECS:
+            _is_repeated = True
+            os.kill(os.getpid(), _held)  # only the main thread can restore the previous handler
+        await asyncio.sleep(0.1)
+        idle_secs = 0 if any(client._dispatchers for client in list(_clients)) else idle_secs + 0.1
 
 
 @contextmanager
-def stop_on_signals(stop: Callable[[bool], None]) -> Iterator[None]:
+def stop_on_signals(stop: Callable[[bool], None], is_enabled: bool) -> Iterator[None]:
     """Calls stop(False) at the first signal and stop(True) at the second. A third signal has its previous effect.
 
-    Does nothing outside the main thread, or if another call is active.
+    A held signal counts as the first, even if is_enabled is False. Does nothing outside the main thread, or if another
+    call is active.
     """
-    if threading.current_thread() is not threading.main_thread() or _previous:
+    global _held, _is_in_run
+    if not _may_install():
         yield
         return
     count = 0
@@ -44,8 +124,15 @@ def stop_on_signals(stop: Callable[[bool], None]) -> Iterator[None]:
         stop(count > 1)
 
     try:
-        for number in (signal.SIGINT, signal.SIGTERM):
-            _previous[number] = signal.signal(number, on_signal)
+        _is_in_run = True
+        for number in DEFAULT_HANDLERS if is_enabled else ():
+            _install(number, on_signal)
+        held, _held = _held, None
+        if held is not None:
+            on_signal(held, None)
+        if not is_enabled:
+            _restore()
         yield
     finally:
-        _restore()
+        if is_enabled:
+            _restore()

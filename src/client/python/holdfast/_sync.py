@@ -4,7 +4,7 @@ import asyncio
 import concurrent.futures
 import threading
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
-from contextlib import nullcontext, suppress
+from contextlib import suppress
 from datetime import datetime
 from typing import Any, Self, TypeVar, Unpack
 
@@ -17,7 +17,7 @@ from ._jobs import CancelResult, Job, RescheduleResult, ScheduleBody, ScheduleOp
 from ._message import Message
 from ._options import ClientOptions, Duration, logger, read_options
 from ._outgoing import Body, Outgoing, PublishOptions
-from ._signals import stop_on_signals
+from ._signals import hold_signals, stop_on_signals
 from ._threads import call_on_loop
 
 # This default is well below the 30 seconds after which gunicorn kills a worker, and well above a failover.
@@ -206,6 +206,7 @@ class Queue(Topic):
 
     def _start(self, function: Callable[[AsyncClient], Awaitable[AsyncConsumer]]) -> Consumer:
         background = self._client._background()
+        hold_signals(background.client)
         return Consumer(background, background.call(function))
 
 
@@ -318,7 +319,7 @@ class Client:
         consumer failed or if close() fails.
         """
         background = self._background()
-        with stop_on_signals(background.client._stop_soon) if handle_signals else nullcontext():
+        with stop_on_signals(background.client._stop_soon, handle_signals):
             background.finish(lambda client: client.run(handle_signals=False))
 
     def stop(self) -> None:
