@@ -34,7 +34,7 @@ export class Fixture {
       this.cluster = await Cluster.up(options);
       const leader = await this.cluster.waitLeader();
       const { nodes, access_key: key } = this.cluster.info;
-      this.node = nodes.find(({ id }) => id !== leader);
+      this.node = nodes.find(({ id }) => id !== leader) ?? nodes[0];
       // The user's own AWS configuration must not direct a program to a real account.
       this.env = {
         ...Object.fromEntries(Object.entries(process.env).filter(([variable]) => !variable.startsWith("AWS_"))),

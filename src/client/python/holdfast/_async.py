@@ -14,8 +14,9 @@ from ._consumer import ConsumerOptions, Dispatcher
 from ._control import Setting
 from ._errors import Code, HoldfastError, UsageError, check
 from ._jobs import CancelResult, Job, RescheduleResult, ScheduleBody, ScheduleOptions, ScheduleStatus
+from ._logging import logger
 from ._message import Message
-from ._options import ClientOptions, Duration, Options, logger, read_options, to_seconds
+from ._options import ClientOptions, Duration, Options, read_options, to_seconds
 from ._outgoing import Body, Outgoing, PublishOptions
 from ._publisher import Publisher
 from ._reconnector import TOPIC_PREFIX, Cluster

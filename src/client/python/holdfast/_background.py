@@ -6,11 +6,13 @@ memory, and the child never uses them. These measures keep the two processes ind
 - The event loop uses poll(), which has no state in the kernel. An epoll instance would be shared with the child.
 - A fork waits until the thread is in poll(), so that the child inherits no lock that the thread held in OpenSSL.
 - The child drops its references to the parent's sockets (see _connection.py).
+
+_gevent.py explains how the thread coexists with greenlets.
 """
 
+import _thread
 import asyncio
 import atexit
-import concurrent.futures
 import os
 import selectors
 import threading
@@ -19,8 +21,10 @@ from typing import TypeVar
 
 from ._async import AsyncClient, check_not_in_handler
 from ._errors import Code, HoldfastError, UsageError
-from ._options import Options, logger
-from ._threads import call_on_loop
+from ._gevent import check_no_eventlet, new_event, note_application_thread, original, start_os_thread
+from ._logging import logger
+from ._options import Options
+from ._threads import call_on_loop, running_loop
 
 FORK_WAIT_SECS = 1  # bounds the delay of a fork if an async handler blocks the event loop
 LIVENESS_CHECK_SECS = 0.5
@@ -44,7 +48,10 @@ def process_identity() -> tuple[int, int]:
 class _Selector(getattr(selectors, "PollSelector", selectors.SelectSelector)):  # type: ignore[misc]
     """A selector that releases a lock while it waits."""
 
-    def __init__(self, busy: "threading.RLock") -> None:
+    def __init__(self, busy: _thread.RLock) -> None:
+        if hasattr(selectors, "PollSelector"):
+            # gevent replaces this class attribute. Its version would also work, but costs time and descriptors.
+            self._selector_cls = original("select", "poll")
         super().__init__()
         self._busy = busy
 
@@ -58,40 +65,46 @@ class _Selector(getattr(selectors, "PollSelector", selectors.SelectSelector)):  
 
 class Background:
     def __init__(self, options: Options) -> None:
+        check_no_eventlet()
         self.client = AsyncClient._from_options(options)
         self.identity = process_identity()
-        self.busy = threading.RLock()  # held by the thread except while it waits for events
+        # The thread holds this lock except while it waits for events. gevent does not replace this class.
+        self.busy = _thread.RLock()
         self._loop = self.client._loop = asyncio.SelectorEventLoop(_Selector(self.busy))
         self._should_exit = asyncio.Event()
-        self._thread = threading.Thread(target=self._main, name="holdfast", daemon=True)
-        self._thread.start()
+        self._exited = new_event()
+        start_os_thread(self._main, "holdfast")
         _running.add(self)
 
     def call(self, function: Callable[[AsyncClient], Awaitable[T]]) -> T:
         """Awaits function(client) on the event loop with the caller's context variables, and returns its result."""
         self._check_thread()
+        note_application_thread()
+        tasks: list[asyncio.Task[T]] = []  # has the task as soon as the event loop has started it
+        finished = new_event()
 
         async def invoke() -> T:
             return await function(self.client)
 
-        closed = HoldfastError(Code.CLOSED, "the client is closed")
-        coroutine = invoke()
+        def start() -> None:
+            tasks.append(self._loop.create_task(invoke()))
+            tasks[0].add_done_callback(lambda _: finished.set())
+
         try:
-            future = asyncio.run_coroutine_threadsafe(coroutine, self._loop)
-        except RuntimeError:
-            coroutine.close()
-            raise closed from None
-        try:
-            # Also check that the thread is alive, because an event loop that is shutting down never completes the
-            # future.
-            while not concurrent.futures.wait([future], LIVENESS_CHECK_SECS).done and self._thread.is_alive():
+            call_on_loop(self._loop, start)
+            # An event loop that is shutting down may never finish the task.
+            while self._is_running() and not finished.wait(LIVENESS_CHECK_SECS):
                 pass
-        finally:
-            if not future.done() and not self._loop.is_closed():  # the wait was interrupted, for example by Ctrl-C
-                future.cancel()
-        if not future.done() or future.cancelled():
-            raise closed
-        return future.result()
+        except BaseException:  # the wait was interrupted, for example by Ctrl-C or gevent.Timeout
+            call_on_loop(self._loop, lambda: [task.cancel() for task in tasks])
+            raise
+        if not tasks or not tasks[0].done() or tasks[0].cancelled():
+            raise HoldfastError(Code.CLOSED, "the client is closed")
+        return tasks[0].result()
+
+    def _is_running(self) -> bool:
+        """Returns False after the event loop has ended, and in a child process, which inherits waiting greenlets."""
+        return not self._loop.is_closed() and self.identity == process_identity()
 
     def check_can_wait_for_handlers(self) -> None:
         self._check_thread()
@@ -110,12 +123,12 @@ class Background:
             if self.client._closing and self.client._closing.done():
                 _running.discard(self)
                 call_on_loop(self._loop, self._should_exit.set)
-                self._thread.join(LIVENESS_CHECK_SECS)
+                self._exited.wait(LIVENESS_CHECK_SECS)
 
     def _check_thread(self) -> None:
         if self.identity != process_identity():
             raise UsageError("this consumer runs in the parent process: start consumers after the fork")
-        if threading.current_thread() is self._thread:
+        if running_loop() is self._loop:
             raise UsageError(
                 "a blocking call of holdfast.Client from an async handler or a callback would deadlock, because it "
                 "runs on the client's own event loop: use a plain def handler, or use holdfast.AsyncClient"
@@ -129,6 +142,7 @@ class Background:
                     runner.run(self._should_exit.wait())
                 except (SystemExit, KeyboardInterrupt):
                     logger.exception("a task or a callback cannot end the process: call client.stop() instead")
+        self._exited.set()
 
 
 @atexit.register

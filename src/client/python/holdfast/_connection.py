@@ -13,10 +13,12 @@ from typing import Any, TypeVar
 from urllib.parse import urlsplit
 from weakref import WeakSet
 
-import websockets
+from websockets import ConnectionClosed, WebSocketException, connect
 
 from ._batch import DELIVERIES, Frame, decode_batch
 from ._errors import Code, HoldfastError
+from ._gevent import original
+from ._logging import Logger
 from ._threads import ThreadPool, resolve
 from ._tls import Tls
 
@@ -27,7 +29,8 @@ MAX_SILENT_TICKS = 3 * TICKS_PER_HEARTBEAT
 PING_AT_WAITING_TICK = 3
 MAX_SEND_INTERVAL_SECS = 5.0
 CLOSE_CODE_TOO_LARGE = 1009
-DISABLED_FEATURES: dict[str, Any] = {"compression": None, "max_size": None, "open_timeout": None, "ping_interval": None}
+DISABLED_FEATURES = ("compression", "max_size", "open_timeout", "ping_interval")
+SETTINGS: dict[str, Any] = {**dict.fromkeys(DISABLED_FEATURES), "logger": Logger("websockets.client")}
 
 T = TypeVar("T")
 
@@ -54,12 +57,12 @@ if hasattr(os, "register_at_fork"):
 
 
 async def _look_up(host: str | None, port: int) -> list[Any]:
-    look_up = partial(socket.getaddrinfo, host, port, type=socket.SOCK_STREAM)
+    look_up = partial(original("socket", "getaddrinfo"), host, port, type=socket.SOCK_STREAM)
     with closing(ThreadPool("holdfast-dns")) as pool:
         try:
             addresses, error = await pool.run(look_up)
         except RuntimeError:  # some Python versions cannot start a thread during atexit
-            return look_up()
+            return list(look_up())
     if error:
         raise error
     return list(addresses)
@@ -76,11 +79,11 @@ async def _dial(url: str, rotation: int) -> socket.socket:
     failure = OSError("the host name has no address")
     for family, kind, protocol, _, address in found:
         try:
-            with socket.socket(family, kind, protocol) as attempt:
+            with original("socket", "socket")(family, kind, protocol) as attempt:
                 _sockets.add(attempt)
                 attempt.setblocking(False)
                 await asyncio.get_running_loop().sock_connect(attempt, address)
-                connected = attempt.dup()
+                connected: socket.socket = attempt.dup()
                 _sockets.add(connected)
                 return connected
         except OSError as error:
@@ -93,7 +96,7 @@ def _translate_error(url: str, error: Exception) -> HoldfastError:
         return HoldfastError(Code.CERTIFICATE, f"{url}: {error.verify_message} (check the ca option or HOLDFAST_CA)")
     if getattr(getattr(error, "response", error), "status_code", None) == 400:  # moved in websockets 14
         return HoldfastError(Code.NO_SUCH_QUEUE, f"{url}: the server rejected the request with HTTP status 400")
-    if isinstance(error, websockets.ConnectionClosed):
+    if isinstance(error, ConnectionClosed):
         if error.rcvd and error.rcvd.code == CLOSE_CODE_TOO_LARGE:
             return HoldfastError(Code.TOO_LARGE, f"{url}: the server closed the connection for an oversized request")
         return HoldfastError(Code.CONNECTION, f"{url}: the connection was closed")
@@ -211,9 +214,7 @@ class Connection:
     async def _read(self, tls: Tls, rotation: int, on_open: Callable[[], None]) -> None:
         try:
             sock, host = await _dial(self.url, rotation), urlsplit(self.url).hostname
-            ws = await websockets.connect(
-                f"{self.url}/{self._path}", sock=sock, ssl=tls.context, server_hostname=host, **DISABLED_FEATURES
-            )
+            ws = await connect(f"{self.url}/{self._path}", sock=sock, ssl=tls.context, server_hostname=host, **SETTINGS)
             writer = asyncio.create_task(self._write(ws))
             try:
                 tls.save(ws.transport.get_extra_info("ssl_object"))
@@ -231,7 +232,7 @@ class Connection:
             self.end(_translate_error(self.url, error))
 
     async def _write(self, ws: Any) -> None:
-        with suppress(websockets.WebSocketException, OSError):  # the reader reports the error
+        with suppress(WebSocketException, OSError):  # the reader reports the error
             while True:
                 self.before_write()
                 if not self._outgoing:

@@ -23,16 +23,15 @@ from typing import Any
 
 from ._batch import Frame
 from ._errors import Code, HoldfastError, check
+from ._logging import logger
 from ._message import ACK, REQUEUE, UNSEEN, CancelReason, Reject, Retry, settlement_for
-from ._options import logger, to_seconds
+from ._options import to_seconds
 from ._reconnector import Cluster
 from ._session import Delivery, Session
-from ._threads import ThreadPool, call_on_loop, running_loop
+from ._threads import Pool, ThreadPool, call_on_loop, running_loop
 from ._tracing import trace_handler
 
 CLEANUP_SECS = 1  # the time that handlers get to react to their cancellation at shutdown
-
-_handler_thread = threading.local()  # its attribute `consumer` is set in the threads that run plain handlers
 
 
 @dataclass(frozen=True)
@@ -44,6 +43,7 @@ class ConsumerOptions:
     is_batch: bool = False
     max_size: int = 1
     max_wait: float = 0
+    pool: Pool | None = None  # runs the plain handlers instead of new threads, and is closed when the consumer ends
 
     def __post_init__(self) -> None:
         check(callable(self.handler), "the handler must be callable")
@@ -93,7 +93,7 @@ class Dispatcher:
         self._options = options
         self._loop = asyncio.get_running_loop()
         self._context = contextvars.copy_context()  # each call runs in a copy of this context
-        self._pool = ThreadPool(f"holdfast-{queue}")
+        self._pool = options.pool or ThreadPool(f"holdfast-{queue}")
         self._waiting: deque[Delivery] = deque()
         self._calls: set[_Call] = set()
         self._is_awake = False  # _advance() is scheduled
@@ -117,7 +117,7 @@ class Dispatcher:
         """Returns True if the caller is a handler of this consumer. May be called from any thread."""
         if running_loop() is self._loop:
             return any(call.task is asyncio.current_task() for call in self._calls if call.task)
-        return getattr(_handler_thread, "consumer", None) is self
+        return self._pool.is_running_caller()
 
     def stop(self, grace_period: float) -> None:
         """Starts the shutdown. A further call can shorten the grace period."""
@@ -243,16 +243,11 @@ class Dispatcher:
     async def _call_handler(self, call: _Call, argument: object) -> BaseException | None:
         """Calls the handler, and returns the exception that it raised."""
         handler = self._options.handler
-
-        def call_in_thread() -> object:
-            _handler_thread.consumer = self
-            return handler(argument)
-
         try:
             if inspect.iscoroutinefunction(handler):
                 result, error = handler(argument), None
             else:
-                result, error = await self._pool.run(call_in_thread)
+                result, error = await self._pool.run(partial(handler, argument))
             # A plain function can also return a coroutine, for example if it is a lambda that calls an async function.
             if inspect.isawaitable(result):
                 await self._await_handler(call, result)

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from ._batch import Frame, to_json
 from ._connection import Connection
 from ._errors import Code, HoldfastError, check
-from ._options import logger
+from ._logging import logger
 from ._reconnector import IDLE_HEARTBEATS, TRANSIENT_CODES, Cluster, Reconnector
 from ._threads import resolve
 

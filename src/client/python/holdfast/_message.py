@@ -2,7 +2,6 @@
 
 import json
 import re
-import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
@@ -10,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Literal, Unpack
 
 from ._batch import Frame, to_json
 from ._errors import check
+from ._gevent import new_event, original
 from ._options import Duration, to_whole_seconds
 from ._outgoing import Body, PublishOptions, to_frame, to_output
 from ._tracing import add_trace_context
@@ -116,9 +116,9 @@ class Message:
     """The reason why the handler should stop working on this message, or None."""
 
     def __post_init__(self) -> None:
-        self._cancelled = threading.Event()
+        self._cancelled = new_event()
         self._settle: Callable[[Frame], None] = lambda settlement: None
-        self._lock = threading.Lock()  # protects the next two fields
+        self._lock = original("_thread", "allocate_lock")()  # protects the next two fields
         self._outputs: list[str] = []  # the JSON texts of the messages that are published with the ack
         self._is_decided = False  # the application has chosen a settlement, even if it came too late
 
@@ -130,7 +130,7 @@ class Message:
     @property
     def cancelled(self) -> bool:
         """True if the handler should stop working on this message, because its result would be ignored."""
-        return self._cancelled.is_set()
+        return self.cancel_reason is not None
 
     def wait_cancelled(self, timeout: float | None = None) -> bool:
         """Blocks until the message is cancelled or the timeout ends, and returns True if it is cancelled.

@@ -1,6 +1,5 @@
 """The options of a client, with their defaults and their validation."""
 
-import logging
 import math
 import os
 from collections.abc import Callable, Sequence
@@ -13,8 +12,6 @@ from urllib.parse import urlsplit
 from ._errors import Code, HoldfastError, check
 
 VERSION = "0.1.0"
-
-logger = logging.getLogger("holdfast")
 
 Duration = float | timedelta
 

@@ -13,13 +13,16 @@ import random
 import socket
 import time
 from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 from urllib.parse import quote
 
 from ._batch import Frame, to_json
 from ._connection import Connection
 from ._errors import Code, HoldfastError
-from ._options import VERSION, Event, Options, logger
+from ._gevent import call_application
+from ._logging import logger
+from ._options import VERSION, Event, Options
 from ._threads import resolve
 from ._tls import Tls
 
@@ -78,7 +81,7 @@ class Cluster:
     def emit(self, event: Event) -> None:
         if self.options.on_event:
             # The call is deferred, so that the callback can raise an exception or call the library.
-            asyncio.get_running_loop().call_soon(self.options.on_event, event)
+            asyncio.get_running_loop().call_soon(call_application, partial(self.options.on_event, event))
 
 
 class Role(Protocol):

@@ -16,8 +16,9 @@ from typing import Protocol
 from ._batch import MAX_BATCH_ENTRIES, Frame, encode_acks, to_json
 from ._connection import Connection
 from ._errors import HoldfastError
+from ._logging import logger
 from ._message import ACK, UNSEEN, CancelReason, Message, Retry, parse_delivery, settlement_for
-from ._options import Event, logger
+from ._options import Event
 from ._reconnector import CANNOT_RESUME, Cluster, Reconnector
 from ._threads import resolve
 

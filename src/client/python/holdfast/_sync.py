@@ -2,23 +2,28 @@
 
 import asyncio
 import concurrent.futures
+import inspect
 import threading
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from datetime import datetime
 from typing import Any, Self, TypeVar, Unpack
 
 from ._async import AsyncClient, AsyncConsumer, AsyncTopic, check_name, check_not_in_handler
 from ._background import Background, process_identity
 from ._batch import MessageId
+from ._consumer import ConsumerOptions
 from ._control import Setting
-from ._errors import check
+from ._errors import UsageError, check
+from ._gevent import Spawner, threads_are_greenlets
 from ._jobs import CancelResult, Job, RescheduleResult, ScheduleBody, ScheduleOptions, ScheduleStatus
+from ._logging import logger
 from ._message import Message
-from ._options import ClientOptions, Duration, logger, read_options
+from ._options import ClientOptions, Duration, read_options
 from ._outgoing import Body, Outgoing, PublishOptions
 from ._signals import hold_signals, stop_on_signals
-from ._threads import call_on_loop
+from ._threads import GreenletPool, call_on_loop
 
 # This default is well below the 30 seconds after which gunicorn kills a worker, and well above a failover.
 PUBLISH_TIMEOUT_SECS = 10
@@ -80,13 +85,21 @@ class Topic:
         """Starts a publish, and returns a future for the message id. A failure is also logged.
 
         Blocks only while max_pending publishes are unconfirmed. Messages are stored in the order of the calls. The
-        future's callbacks run on the client's event loop and must not block.
+        future's callbacks run on the client's event loop and must not block. Under gevent, they run in a greenlet.
         """
+        # gevent's futures must be completed in the thread of the greenlets that wait for them.
+        spawner = Spawner() if threads_are_greenlets() else None
 
         async def start(client: AsyncClient) -> concurrent.futures.Future[MessageId]:
-            return _to_thread_future(self.name, await self._handle(client).submit(body, timeout=timeout, **options))
+            inner = await self._handle(client).submit(body, timeout=timeout, **options)
+            return _to_thread_future(self.name, inner, spawner)
 
-        return self._client._call(start)
+        try:
+            return self._client._call(start)
+        except BaseException:
+            if spawner:
+                spawner.close()
+            raise
 
     def publish_many(
         self, messages: Iterable[Body | Outgoing], *, timeout: float | None = None, **options: Unpack[PublishOptions]
@@ -151,11 +164,7 @@ class Queue(Topic):
         manual_ack   If True, returning does not acknowledge. The message occupies its slot until the application calls
                      its ack(), retry() or reject(), or until the timeout ends.
         """
-        return self._start(
-            lambda client: client.queue(self.name).consume(
-                handler, concurrency=concurrency, timeout=timeout, manual_ack=manual_ack
-            )
-        )
+        return self._start(ConsumerOptions(handler, concurrency, timeout, manual_ack))
 
     def consume_batch(
         self,
@@ -173,16 +182,7 @@ class Queue(Topic):
         handler's result applies to the messages that it has not settled individually. The product of concurrency and
         max_size must not exceed 1024.
         """
-        return self._start(
-            lambda client: client.queue(self.name).consume_batch(
-                handler,
-                max_size=max_size,
-                max_wait=max_wait,
-                concurrency=concurrency,
-                timeout=timeout,
-                manual_ack=manual_ack,
-            )
-        )
+        return self._start(ConsumerOptions(handler, concurrency, timeout, manual_ack, True, max_size, max_wait))
 
     def get_job(self, job_id: str) -> Job | None:
         """Returns the pending job that has this id, or else the last finished one on record, or None."""
@@ -204,10 +204,19 @@ class Queue(Topic):
         """Returns the counters and settings that `holdfastctl queue show --json` prints."""
         return self._client._call(lambda client: client.queue(self.name).info())
 
-    def _start(self, function: Callable[[AsyncClient], Awaitable[AsyncConsumer]]) -> Consumer:
+    def _start(self, options: ConsumerOptions) -> Consumer:
         background = self._client._background()
         hold_signals(background.client)
-        return Consumer(background, background.call(function))
+        if threads_are_greenlets() and inspect.iscoroutinefunction(options.handler):
+            raise UsageError("an async handler cannot use the locks and sockets of gevent: use a plain def handler")
+        pool = GreenletPool() if threads_are_greenlets() else None
+        try:
+            consumer = background.call(lambda client: client._consume(self.name, replace(options, pool=pool)))
+        except BaseException:
+            if pool:
+                pool.close()
+            raise
+        return Consumer(background, consumer)
 
 
 class _ProcessState:
@@ -364,11 +373,16 @@ def connect(urls: str | Sequence[str] | None = None, **options: Unpack[ClientOpt
     return client
 
 
-def _to_thread_future(name: str, inner: asyncio.Future[MessageId]) -> concurrent.futures.Future[MessageId]:
-    """Returns a thread-safe future with the outcome of a publish. Cancelling it cancels the publish."""
+def _to_thread_future(
+    name: str, inner: asyncio.Future[MessageId], spawner: Spawner | None
+) -> concurrent.futures.Future[MessageId]:
+    """Returns a thread-safe future with the outcome of a publish. Cancelling it cancels the publish.
+
+    If there is a spawner, it completes the future and is then closed.
+    """
     outer: concurrent.futures.Future[MessageId] = concurrent.futures.Future()
 
-    def copy_outcome(inner: asyncio.Future[MessageId]) -> None:
+    def copy_outcome() -> None:
         with suppress(concurrent.futures.InvalidStateError):  # the application has cancelled the future
             if inner.cancelled():
                 outer.cancel()
@@ -379,6 +393,13 @@ def _to_thread_future(name: str, inner: asyncio.Future[MessageId]) -> concurrent
             else:
                 outer.set_result(inner.result())
 
-    inner.add_done_callback(copy_outcome)
+    def on_done(_: object) -> None:
+        if spawner:
+            spawner.spawn(copy_outcome)
+            spawner.close()
+        else:
+            copy_outcome()
+
+    inner.add_done_callback(on_done)
     outer.add_done_callback(lambda _: call_on_loop(inner.get_loop(), inner.cancel) if outer.cancelled() else None)
     return outer

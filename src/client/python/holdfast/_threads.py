@@ -8,10 +8,13 @@ resolve a host name.
 import asyncio
 import contextvars
 import threading
+from abc import ABC, abstractmethod
 from collections.abc import Callable
 from contextlib import suppress
 from queue import SimpleQueue
 from typing import Any
+
+from ._gevent import Spawner, original, start_os_thread
 
 # The return value of a function and the exception that it raised, if any. The exception is passed as a value, because
 # a future cannot hold a StopIteration.
@@ -37,17 +40,15 @@ def resolve(future: asyncio.Future[Any], result: object = None) -> None:
         future.set_result(result)
 
 
-class ThreadPool:
-    """A pool of daemon threads that starts a thread whenever none is idle. The caller limits the concurrency."""
+class Pool(ABC):
+    """Runs blocking functions for an event loop. The caller limits the concurrency."""
 
-    def __init__(self, name: str) -> None:
-        self._name = name
-        self._jobs: SimpleQueue[Callable[[], None] | None] = SimpleQueue()  # None ends one thread
-        self._threads = 0
+    def __init__(self) -> None:
         self._busy = 0
+        self._identities: set[int] = set()  # threading.get_ident() of the running functions
 
     def run(self, function: Callable[[], object]) -> asyncio.Future[Outcome]:
-        """Calls the function in a thread, with the caller's context variables.
+        """Calls the function outside the event loop, with the caller's context variables.
 
         Raises RuntimeError if a thread is needed and cannot be started.
         """
@@ -60,25 +61,65 @@ class ThreadPool:
 
         def job() -> None:
             outcome: Outcome
+            self._identities.add(identity := threading.get_ident())
             try:
                 outcome = context.run(function), None
             except BaseException as error:
                 outcome = None, error
+            self._identities.remove(identity)
             call_on_loop(loop, lambda: finish(outcome))
 
-        if self._busy == self._threads:
-            threading.Thread(target=self._work, name=f"{self._name}-{self._threads}", daemon=True).start()
-            self._threads += 1
+        self._start(job)
         self._busy += 1
-        self._jobs.put(job)
         return future
 
+    def is_running_caller(self) -> bool:
+        """Returns True if the caller is one of the pool's functions."""
+        return threading.get_ident() in self._identities
+
+    @abstractmethod
     def close(self) -> None:
-        """Makes each thread end after its current function, and does not wait for that."""
+        """Frees the pool's resources, and does not wait for the running functions."""
+
+    @abstractmethod
+    def _start(self, job: Callable[[], None]) -> None:
+        """Makes the job run soon."""
+
+
+class ThreadPool(Pool):
+    """A pool of daemon threads that starts a thread whenever none is idle."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__()
+        self._name = name
+        self._jobs: SimpleQueue[Callable[[], None] | None] = original("queue", "SimpleQueue")()  # None ends one thread
+        self._threads = 0
+
+    def close(self) -> None:
         for _ in range(self._threads):
             self._jobs.put(None)
+
+    def _start(self, job: Callable[[], None]) -> None:
+        if self._busy == self._threads:
+            start_os_thread(self._work, f"{self._name}-{self._threads}")
+            self._threads += 1
+        self._jobs.put(job)
 
     def _work(self) -> None:
         while job := self._jobs.get():
             job()
             del job  # an idle thread must not keep the last message in memory
+
+
+class GreenletPool(Pool):
+    """A pool that runs each function in a new greenlet of the OS thread that created the pool."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._spawner = Spawner()
+
+    def close(self) -> None:
+        self._spawner.close()
+
+    def _start(self, job: Callable[[], None]) -> None:
+        self._spawner.spawn(job)

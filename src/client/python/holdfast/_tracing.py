@@ -1,12 +1,15 @@
 """OpenTelemetry spans by the messaging semantic conventions. Without OpenTelemetry, these functions do nothing."""
 
 import asyncio
+import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from ._batch import Frame, MessageId
 from ._errors import HoldfastError
+from ._gevent import call_application
 from ._options import VERSION
 
 if TYPE_CHECKING:
@@ -44,6 +47,10 @@ def _record_error(span: "trace.Span", error: BaseException) -> None:
     span.record_exception(error)
 
 
+def _end(span: "trace.Span") -> None:
+    call_application(partial(span.end, time.time_ns()))
+
+
 def trace_publish(destination: str, frame: Frame, result: asyncio.Future[MessageId]) -> None:
     """Starts a span that ends when `result` is done, and adds the span's context to the frame's attributes.
 
@@ -69,7 +76,7 @@ def trace_publish(destination: str, frame: Frame, result: asyncio.Future[Message
             _record_error(span, error)
         else:
             span.set_attribute("messaging.message.id", result.result())
-        span.end()
+        _end(span)
 
     if span.is_recording():
         result.add_done_callback(end)
@@ -106,5 +113,9 @@ def trace_handler(
         kind=trace.SpanKind.CONSUMER,
         attributes=attributes,
         links=_links([message.attributes for message in messages]),
+        end_on_exit=False,
     ) as span:
-        yield lambda error: _record_error(span, error)
+        try:
+            yield lambda error: _record_error(span, error)
+        finally:
+            _end(span)
