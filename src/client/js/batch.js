@@ -1,11 +1,12 @@
 // Encodes and decodes the binary messages that holdfast-protocol(7) describes under BATCHES.
-import { Code, HoldfastError, check } from "./errors.js";
+"use strict";
+const { Code, HoldfastError, check } = require("./errors.js");
 
-export const MAX_BATCH_ENTRIES = 1024;
+const MAX_BATCH_ENTRIES = 1024;
 // The server confirms a batch as a whole. With batches below its limit of 256 KiB, it can process one batch while the
 // application fills the next.
-export const MAX_BATCH_BYTES = 64 * 1024;
-export const Kind = { PUBLISHES: 1, CONFIRMS: 2, DELIVERIES: 3, ACKS: 4, ACK_RESULTS: 5 };
+const MAX_BATCH_BYTES = 64 * 1024;
+const Kind = { PUBLISHES: 1, CONFIRMS: 2, DELIVERIES: 3, ACKS: 4, ACK_RESULTS: 5 };
 
 const HEADER_BYTES = 3;
 const ID_BYTES = 16;
@@ -76,7 +77,7 @@ function newBatch(kind, count, size) {
 }
 
 /** Returns the entry of a publish batch for a request from encodeMessage(). `seq` is 0 if the message has no number. */
-export function encodePublish(request, seq) {
+function encodePublish(request, seq) {
   const { body } = request;
   const isText = typeof body === "string";
   const bodySize = Buffer.byteLength(body);
@@ -100,13 +101,13 @@ export function encodePublish(request, seq) {
 }
 
 /** Returns a batch of entries from encodePublish(). No publish up to `repliedSeq` will be sent again. */
-export function encodePublishes(entries, repliedSeq) {
+function encodePublishes(entries, repliedSeq) {
   const header = newBatch(Kind.PUBLISHES, entries.length, 8);
   writeU64(header, repliedSeq, HEADER_BYTES);
   return Buffer.concat([header, ...entries]);
 }
 
-export function encodeAcks(ids) {
+function encodeAcks(ids) {
   const batch = newBatch(Kind.ACKS, ids.length, ids.length * ID_BYTES);
   batch.write(ids.join("").replaceAll("-", ""), HEADER_BYTES, "hex");
   return batch;
@@ -168,10 +169,12 @@ const ENTRY_READERS = {
 };
 
 /** Returns the kind and the entries of a batch from the server. An entry resembles the corresponding JSON frame. */
-export function decodeBatch(bytes) {
+function decodeBatch(bytes) {
   const reader = new Reader(bytes);
   const kind = reader.number(1);
   const entries = [];
   for (let left = reader.number(2); left > 0; left--) entries.push(ENTRY_READERS[kind](reader));
   return { kind, entries };
 }
+
+module.exports = { Kind, MAX_BATCH_BYTES, MAX_BATCH_ENTRIES, decodeBatch, encodeAcks, encodePublish, encodePublishes };

@@ -1,10 +1,11 @@
 // A Connection is one WebSocket. A Reconnector opens a new Connection whenever the previous one ends, until it is
 // stopped. Publishers, consumer sessions and control connections each have a Reconnector.
-import dns from "node:dns";
-import { setTimeout as sleep } from "node:timers/promises";
-import WebSocket from "ws";
-import { Kind, decodeBatch } from "./batch.js";
-import { Code, HoldfastError } from "./errors.js";
+"use strict";
+const dns = require("node:dns");
+const { setTimeout: sleep } = require("node:timers/promises");
+const WebSocket = require("ws");
+const { Kind, decodeBatch } = require("./batch.js");
+const { Code, HoldfastError } = require("./errors.js");
 
 // Silence is counted in ticks instead of elapsed time, which avoids a false timeout after a handler has blocked the event
 // loop.
@@ -20,10 +21,10 @@ const WARNING_INTERVAL_MS = 60000;
 // A node that is catching up may not know a queue yet, so several nodes must report that the queue does not exist.
 const MIN_MISSING_REPORTS = 3;
 const CLIENT_LIMIT = 620;
-export const CANNOT_RESUME = 109;
+const CANNOT_RESUME = 109;
 
 /** Returns true for the codes of a temporary server failure. */
-export const isTransient = (code) => (code >= 500 && code <= 505) || [508, 643, 644].includes(code) || code >= 960;
+const isTransient = (code) => (code >= 500 && code <= 505) || [508, 643, 644].includes(code) || code >= 960;
 
 /** Returns true if a new connection may succeed after one that ended with this code. */
 const isRetryable = (code) =>
@@ -32,10 +33,10 @@ const isRetryable = (code) =>
     code,
   );
 
-export const serverError = (reply) => new HoldfastError(reply.code, reply.reason);
+const serverError = (reply) => new HoldfastError(reply.code, reply.reason);
 
 /** Like setTimeout, but takes seconds and never fires for Infinity (setTimeout would fire immediately). */
-export const after = (secs, action) => (secs * 1000 < 2 ** 31 ? setTimeout(action, secs * 1000) : undefined);
+const after = (secs, action) => (secs * 1000 < 2 ** 31 ? setTimeout(action, secs * 1000) : undefined);
 
 /**
  * Returns a DNS lookup function. One name may resolve to several nodes, and `rotation` selects the address to try
@@ -169,7 +170,7 @@ class Connection {
  * its login() returns the additional fields of the login request, and its loggedIn(connection, reply) and lost(error)
  * are called when a connection starts and ends.
  */
-export class Reconnector {
+class Reconnector {
   lastError;
   attempt; // Selects the address.
   #config;
@@ -293,3 +294,5 @@ export class Reconnector {
     this.#config.log("warn", `${this.#label}: ${error.reason}; reconnecting`);
   }
 }
+
+module.exports = { CANNOT_RESUME, Reconnector, after, isTransient, serverError };

@@ -6,14 +6,15 @@
 // the free slots. The rest of a partial batch can be in transit when that batch starts. Those messages wait for the
 // next call, because later ones could overtake them if they were returned. A handler for single messages is a batch
 // handler with size 1.
-import { inspect } from "node:util";
-import { after } from "./connection.js";
-import { Code, HoldfastError, Reject, Retry, Snooze, check, checkNoOthers, describe } from "./errors.js";
-import { Message, Settlement } from "./message.js";
-import { Session } from "./session.js";
+"use strict";
+const { inspect } = require("node:util");
+const { after } = require("./connection.js");
+const { Code, HoldfastError, Reject, Retry, Snooze, check, checkNoOthers, describe } = require("./errors.js");
+const { Message, Settlement } = require("./message.js");
+const { Session } = require("./session.js");
 
 /** Validates the arguments of consume() or consumeBatch(), and returns the options of a Consumer. */
-export function readConsumeOptions(handler, given, isBatch) {
+function readConsumeOptions(handler, given, isBatch) {
   const operation = isBatch ? "consumeBatch" : "consume";
   const { concurrency = 1, timeout = Infinity, manualAck = false, ...others } = given;
   const { maxSize = 10, maxWait = 1, ...unknown } = others;
@@ -41,7 +42,7 @@ class Call {
   }
 }
 
-export class Consumer {
+class Consumer {
   isStopping = false;
   #config;
   #queue;
@@ -275,3 +276,5 @@ export class Consumer {
     }
   }
 }
+
+module.exports = { Consumer, readConsumeOptions };

@@ -1,7 +1,8 @@
 // Requests on control connections, which need no queue. A connection runs one command at a time, and then stays open for
 // the next one. All commands are idempotent, so they are repeated after a failure.
-import { Reconnector, after, isTransient, serverError } from "./connection.js";
-import { Code, HoldfastError } from "./errors.js";
+"use strict";
+const { Reconnector, after, isTransient, serverError } = require("./connection.js");
+const { Code, HoldfastError } = require("./errors.js");
 
 const MAX_COMMAND_BYTES = 16 * 1024; // The server closes a control connection at a longer message.
 const MAX_CONNECTIONS = 8; // Without a limit, a burst of calls would exhaust the file descriptors or time out.
@@ -80,7 +81,7 @@ class ControlConnection {
 }
 
 /** Limits and reuses the control connections of a client. Further calls wait in order. */
-export class ControlPool {
+class ControlPool {
   repliedAt = 0; // The performance.now() of the last reply to any call.
   #calls = 0;
   #waiting = [];
@@ -118,7 +119,7 @@ export class ControlPool {
  * Sends a command and resolves with its result. Without a command, it only verifies the certificate and the access key.
  * It fails with the code TIMEOUT after connectTimeout. The wait for a slot counts only while no call gets a reply.
  */
-export async function runCommand(config, command) {
+async function runCommand(config, command) {
   const text = command ? JSON.stringify(command) : "";
   const size = Buffer.byteLength(text);
   if (size > MAX_COMMAND_BYTES) {
@@ -143,7 +144,7 @@ export async function runCommand(config, command) {
 }
 
 /** Creates a queue, topic or subscription if it is missing, and logs a warning if it exists with other settings. */
-export async function declare(config, kind, name, settings, fields = {}) {
+async function declare(config, kind, name, settings, fields = {}) {
   const command = { cmd: `${kind} declare`, name, settings: encodeSettings(settings), ...fields };
   const { differences = {} } = await runCommand(config, command);
   const requested = { ...fields, ...command.settings };
@@ -163,3 +164,5 @@ function encodeSettings(settings) {
   ]);
   return Object.fromEntries(entries);
 }
+
+module.exports = { ControlPool, declare, runCommand };

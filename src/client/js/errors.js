@@ -1,9 +1,10 @@
 // The errors that the library throws, and the errors that a handler throws to settle its message.
-import { inspect } from "node:util";
+"use strict";
+const { inspect } = require("node:util");
 
 const MAX_RETRY_SECS = 365 * 86400;
 
-export const Code = Object.freeze({
+const Code = Object.freeze({
   WRONG_LOGIN: 107,
   QUEUE_FULL: 210,
   QUEUE_MEMORY_FULL: 211,
@@ -26,7 +27,7 @@ export const Code = Object.freeze({
   REVOKED: 907,
 });
 
-export class HoldfastError extends Error {
+class HoldfastError extends Error {
   name = "HoldfastError";
 
   constructor(code, reason, options) {
@@ -36,7 +37,7 @@ export class HoldfastError extends Error {
   }
 }
 
-export class Retry extends Error {
+class Retry extends Error {
   name = "Retry";
 
   constructor(reason = "", { after = undefined } = {}) {
@@ -47,7 +48,7 @@ export class Retry extends Error {
   }
 }
 
-export class Snooze extends Error {
+class Snooze extends Error {
   name = "Snooze";
 
   constructor(reason, { after = undefined } = {}) {
@@ -61,34 +62,47 @@ export class Snooze extends Error {
   }
 }
 
-export class Reject extends Error {
+class Reject extends Error {
   name = "Reject";
 }
 
 /** Throws an error with the code INVALID if the condition is false. */
-export function check(condition, reason) {
+function check(condition, reason) {
   if (!condition) throw new HoldfastError(Code.INVALID, reason);
 }
 
-export function checkRetryDelay(after) {
+function checkRetryDelay(after) {
   const isValid = after === undefined || (typeof after === "number" && after >= 0 && after <= MAX_RETRY_SECS);
   check(isValid, `the retry delay ${inspect(after)} is not a number of seconds from 0 to ${MAX_RETRY_SECS}`);
 }
 
 /** Throws if `unknown` has a property. The caller passes the options that remain after destructuring the known ones. */
-export function checkNoOthers(unknown, operation) {
+function checkNoOthers(unknown, operation) {
   const names = Object.keys(unknown);
   check(names.length === 0, `unknown option of ${operation}: ${names.join(", ")}`);
 }
 
 /** Returns the type of a thrown value. A subclass of Error that sets no name is identified by its class. */
-export function typeOf(error) {
+function typeOf(error) {
   if (!(error instanceof Error)) return typeof error;
   return error.name === "Error" ? error.constructor.name || "Error" : String(error.name);
 }
 
 /** Returns the text "Type: message" for a thrown value. */
-export function describe(error) {
+function describe(error) {
   if (error instanceof Error) return `${typeOf(error)}: ${error.message}`;
   return typeof error === "string" ? error : inspect(error);
 }
+
+module.exports = {
+  Code,
+  HoldfastError,
+  Reject,
+  Retry,
+  Snooze,
+  check,
+  checkNoOthers,
+  checkRetryDelay,
+  describe,
+  typeOf,
+};

@@ -1,15 +1,14 @@
 // The public API, which index.d.ts documents. A client owns one Publisher for each destination in use and one
 // Consumer for each call of consume(). The handles for queues and topics have no state of their own.
-import { after } from "./connection.js";
-import { Consumer, readConsumeOptions } from "./consumer.js";
-import { declare, runCommand } from "./control.js";
-import { Code, HoldfastError, check } from "./errors.js";
-import * as jobs from "./jobs.js";
-import { addresses, encodeMessage } from "./message.js";
-import { readOptions } from "./options.js";
-import { Publisher } from "./publisher.js";
-
-export { Code, HoldfastError, Reject, Retry, Snooze } from "./errors.js";
+"use strict";
+const { after } = require("./connection.js");
+const { Consumer, readConsumeOptions } = require("./consumer.js");
+const { declare, runCommand } = require("./control.js");
+const { Code, HoldfastError, Reject, Retry, Snooze, check } = require("./errors.js");
+const jobs = require("./jobs.js");
+const { addresses, encodeMessage } = require("./message.js");
+const { readOptions } = require("./options.js");
+const { Publisher } = require("./publisher.js");
 
 // With this many publishers, a new one replaces an idle one.
 const MAX_IDLE_PUBLISHERS = 256;
@@ -17,7 +16,7 @@ const MAX_IDLE_PUBLISHERS = 256;
 const keyOf = ({ kind, name }) => `${kind}/${name}`; // A queue and a topic can have the same name.
 const closedError = () => new HoldfastError(Code.CLOSED, "the client is closed");
 
-export async function connect(options = {}) {
+async function connect(options = {}) {
   const config = await readOptions(options);
   await runCommand(config);
   return new Client(config);
@@ -303,3 +302,5 @@ function splitSubscription(method, { topic, kinds, prefix, from, policy, policyS
   };
   return { fields, settings };
 }
+
+module.exports = { Code, HoldfastError, Reject, Retry, Snooze, connect };

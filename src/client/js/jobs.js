@@ -1,7 +1,8 @@
 // The commands for pending jobs and schedules. In each function, `run` sends a command for one queue or topic.
-import { randomUUID } from "node:crypto";
-import { Code, check, checkNoOthers } from "./errors.js";
-import { dateOf, encodeMessage, timeOf, wholeSeconds } from "./message.js";
+"use strict";
+const { randomUUID } = require("node:crypto");
+const { Code, check, checkNoOthers } = require("./errors.js");
+const { dateOf, encodeMessage, timeOf, wholeSeconds } = require("./message.js");
 
 const NO_SUCH_JOB = 226;
 const JOB_IN_FLIGHT = 227;
@@ -18,7 +19,7 @@ function decodeJob({ id, state, ready_ms, outcome, finished_ms, attempts, durati
   return { id, state, outcome, finishedAt: dateOf(finished_ms), attempts, duration, consumer, lastError: last_error };
 }
 
-export function getJob(run, job) {
+function getJob(run, job) {
   return run({ cmd: "job show", job }).then(decodeJob, expect({ [NO_SUCH_JOB]: null }));
 }
 
@@ -28,9 +29,9 @@ function changeJob(run, command) {
   return run({ ...command, "request-id": randomUUID() }).then(({ result }) => result, tooLate);
 }
 
-export const cancelJob = (run, job) => changeJob(run, { cmd: "job cancel", job });
+const cancelJob = (run, job) => changeJob(run, { cmd: "job cancel", job });
 
-export function rescheduleJob(run, job, { deliverAt, delay, ...unknown }) {
+function rescheduleJob(run, job, { deliverAt, delay, ...unknown }) {
   checkNoOthers(unknown, "rescheduleJob");
   check((deliverAt === undefined) !== (delay === undefined), "rescheduleJob needs either { deliverAt } or { delay }");
   const at = dateOf(timeOf("deliverAt", deliverAt))?.toISOString();
@@ -41,7 +42,7 @@ function decodeStatus({ state, failure, next_ms, last_ms, last_id, published, sk
   return { state, failure, nextAt: dateOf(next_ms), lastAt: dateOf(last_ms), lastId: last_id, published, skipped };
 }
 
-export async function declareSchedule(run, name, content, options) {
+async function declareSchedule(run, name, content, options) {
   const { cron, timeZone, every, skipOverlap, key, kind, subject, attributes, ...unknown } = options;
   checkNoOthers(unknown, "declareSchedule");
   check((cron === undefined) !== (every === undefined), "declareSchedule needs either the option cron or every");
@@ -55,10 +56,12 @@ export async function declareSchedule(run, name, content, options) {
   return { ...decodeStatus(result), created: result.created, changed: result.changed };
 }
 
-export function getSchedule(run, name) {
+function getSchedule(run, name) {
   return run({ cmd: "schedule show", name }).then(decodeStatus, expect({ [Code.NOT_FOUND]: null }));
 }
 
-export function deleteSchedule(run, name) {
+function deleteSchedule(run, name) {
   return run({ cmd: "schedule delete", name }).then(() => true, expect({ [Code.NOT_FOUND]: false }));
 }
+
+module.exports = { cancelJob, declareSchedule, deleteSchedule, getJob, getSchedule, rescheduleJob };

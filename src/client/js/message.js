@@ -1,12 +1,13 @@
 // Converts between the application's view of a message and the frames of the protocol.
-import { Code, HoldfastError, Snooze, check, checkNoOthers, checkRetryDelay } from "./errors.js";
+"use strict";
+const { Code, HoldfastError, Snooze, check, checkNoOthers, checkRetryDelay } = require("./errors.js");
 
 const BINARY = 2;
 const MAX_BODY_BYTES = 1024 * 1024;
 const MAX_REASON_BYTES = 256;
 
 /** Returns the publish request for a body and the options of publish(). Its body is a string or a Uint8Array. */
-export function encodeMessage(body, options) {
+function encodeMessage(body, options) {
   const { key, attributes, delay, ttl, durability, priority, dedupId, kind, subject, json, ...others } = options;
   const { deliverAt, jobId, replace, ...unknown } = others;
   checkNoOthers(unknown, "publish");
@@ -57,13 +58,13 @@ function toJson(value) {
 }
 
 /** Returns the milliseconds of a Date. A number is rejected, because the library's other numbers are seconds. */
-export function timeOf(name, value) {
+function timeOf(name, value) {
   if (value === undefined) return undefined;
   check(value instanceof Date && !Number.isNaN(value.getTime()), `${name} must be a valid Date, but is ${value}`);
   return value.getTime();
 }
 
-export function wholeSeconds(name, value) {
+function wholeSeconds(name, value) {
   if (value === undefined) return undefined;
   check(Number.isFinite(value), `${name} must be a number of seconds, but is ${value}`);
   return Math.ceil(value);
@@ -77,7 +78,7 @@ function encodeReason(text) {
 }
 
 /** The fields of the requests that settle a message. */
-export const Settlement = {
+const Settlement = {
   ACK: { ack: 1 },
   /**
    * Acknowledges the deliveries and publishes their outputs atomically. The deliveries share the result, and the session
@@ -102,11 +103,11 @@ export const Settlement = {
 };
 
 /** Maps the handle of each queue and topic to the name by which a request addresses it. */
-export const addresses = new WeakMap();
+const addresses = new WeakMap();
 
-export const dateOf = (ms) => (ms === undefined ? undefined : new Date(ms));
+const dateOf = (ms) => (ms === undefined ? undefined : new Date(ms));
 
-export class Message {
+class Message {
   #signal;
   #settle;
   #addOutput;
@@ -173,3 +174,5 @@ export class Message {
     return this.#settle(Settlement.reject(reason));
   }
 }
+
+module.exports = { Message, Settlement, addresses, dateOf, encodeMessage, timeOf, wholeSeconds };

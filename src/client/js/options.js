@@ -1,10 +1,11 @@
 // Validates the options of connect(), and fills in the defaults from the environment.
-import { readFile } from "node:fs/promises";
-import { hostname } from "node:os";
-import { ControlPool } from "./control.js";
-import { Code, HoldfastError, check, checkNoOthers } from "./errors.js";
-import { loadTelemetry } from "./telemetry.js";
-import { Tls } from "./tls.js";
+"use strict";
+const { readFile } = require("node:fs/promises");
+const { hostname } = require("node:os");
+const { ControlPool } = require("./control.js");
+const { Code, HoldfastError, check, checkNoOthers } = require("./errors.js");
+const { loadTelemetry } = require("./telemetry.js");
+const { Tls } = require("./tls.js");
 
 const LIBRARY = "holdfast-javascript/0.1.0";
 
@@ -25,7 +26,7 @@ const DEFAULT_LOGGER = {
 };
 
 /** Returns the configuration that all parts of a client share. Throws an error with the code INVALID. */
-export async function readOptions(given) {
+async function readOptions(given) {
   check(typeof given === "object" && !Array.isArray(given), "connect takes an object, such as { urls, accessKey }");
   const {
     urls = process.env.HOLDFAST_URL,
@@ -44,7 +45,7 @@ export async function readOptions(given) {
     tls: new Tls(await readCa(ca)),
     controlPool: new ControlPool(),
     lastSuccess: { attempt: Math.floor(Math.random() * 2 ** 16) }, // Selects the first address of a new connection.
-    telemetry: await loadTelemetry(telemetry),
+    telemetry: loadTelemetry(telemetry),
     // The application's callbacks are deferred, so that they can safely throw or call the library.
     log: (level, text) => queueMicrotask(() => logger[level](`holdfast: ${text}`)),
     emit: (event) => listener && queueMicrotask(() => listener(event)),
@@ -93,3 +94,5 @@ async function readCa(ca) {
     throw new HoldfastError(Code.INVALID, `cannot read the CA certificate: ${cause.message}`, { cause });
   });
 }
+
+module.exports = { readOptions };

@@ -3,9 +3,10 @@
 // message that it has already stored.
 //
 // The messages that the application publishes in one iteration of the event loop share a batch. No timer delays them.
-import { MAX_BATCH_BYTES, MAX_BATCH_ENTRIES, encodePublish, encodePublishes } from "./batch.js";
-import { Reconnector, after, serverError } from "./connection.js";
-import { Code, HoldfastError } from "./errors.js";
+"use strict";
+const { MAX_BATCH_BYTES, MAX_BATCH_ENTRIES, encodePublish, encodePublishes } = require("./batch.js");
+const { Reconnector, after, serverError } = require("./connection.js");
+const { Code, HoldfastError } = require("./errors.js");
 
 // The number of publishes per producer for which the server can recognize a retry.
 const MAX_IN_FLIGHT = 4096;
@@ -33,7 +34,7 @@ class Entry {
   }
 }
 
-export class Publisher {
+class Publisher {
   #config;
   #target;
   #reconnector; // This is set from the first publish until a permanent error.
@@ -205,3 +206,5 @@ export class Publisher {
     if (this.#readyWaiters.size > 0 && !this.#isFull()) for (const wake of this.#readyWaiters) wake();
   }
 }
+
+module.exports = { Publisher };

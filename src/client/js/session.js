@@ -5,10 +5,11 @@
 // A message is in flight from its delivery until the server confirms its settlement or revokes it. After a resume, the
 // server replays all in-flight messages. The session filters out these duplicates, and then resends the settlements
 // that are still unconfirmed.
-import { MAX_BATCH_ENTRIES, encodeAcks } from "./batch.js";
-import { CANNOT_RESUME, Reconnector, after, serverError } from "./connection.js";
-import { Code, HoldfastError } from "./errors.js";
-import { Settlement } from "./message.js";
+"use strict";
+const { MAX_BATCH_ENTRIES, encodeAcks } = require("./batch.js");
+const { CANNOT_RESUME, Reconnector, after, serverError } = require("./connection.js");
+const { Code, HoldfastError } = require("./errors.js");
+const { Settlement } = require("./message.js");
 
 const NOT_IN_FLIGHT = 301;
 const CANNOT_BE_DEAD_LETTER = 305;
@@ -23,7 +24,7 @@ function isNewAttempt({ settlement, deliveries }, frame) {
   return settlement?.ack === 0 && (settlement.unseen || "snooze" in settlement || frame.deliveries > deliveries);
 }
 
-export class Session {
+class Session {
   #config;
   #queue;
   #owner;
@@ -272,3 +273,5 @@ export class Session {
     });
   }
 }
+
+module.exports = { Session };

@@ -1,6 +1,7 @@
 // OpenTelemetry spans that follow the semantic conventions for messaging. The package @opentelemetry/api is optional.
 // Without it, or without a registered SDK, publishing and processing are not traced.
-import { HoldfastError, describe, typeOf } from "./errors.js";
+"use strict";
+const { HoldfastError, describe, typeOf } = require("./errors.js");
 
 const UNTRACED = {
   send: (destination, request, action) => action(request),
@@ -9,9 +10,13 @@ const UNTRACED = {
 };
 
 /** Returns an object whose send() and process() run an action, inside a span if tracing is available. */
-export async function loadTelemetry(isEnabled) {
-  const api = isEnabled && (await import("@opentelemetry/api").catch(() => undefined));
-  return api ? new Tracing(api) : UNTRACED;
+function loadTelemetry(isEnabled) {
+  if (!isEnabled) return UNTRACED;
+  try {
+    return new Tracing(require("@opentelemetry/api")); // Bundlers treat a require() in a try block as optional.
+  } catch {
+    return UNTRACED;
+  }
 }
 
 class Tracing {
@@ -87,3 +92,5 @@ class Tracing {
     }
   }
 }
+
+module.exports = { loadTelemetry };

@@ -1,7 +1,8 @@
 // The TLS state that all connections of a client share: the trusted certificate authorities and the resumable sessions.
-import { checkServerIdentity, createSecureContext } from "node:tls";
+"use strict";
+const { checkServerIdentity, createSecureContext } = require("node:tls");
 
-export class Tls {
+class Tls {
   #secureContext;
   // The latest TLS session for each server certificate that the client has verified: { certificate, ticket }. The key is
   // the host name under which the certificate was verified.
@@ -47,3 +48,5 @@ export class Tls {
     return [...this.#sessions.values()].find(isValid);
   }
 }
+
+module.exports = { Tls };
