@@ -30,7 +30,8 @@ async function websocket({ cluster, node, key }) {
   const logger = { info() {}, warn() {}, error() {} };
   const client = await connect({ urls: node.url, accessKey: key, ca: cluster.ca, logger });
   return {
-    publish: (target, body, delay) => client[target === TOPIC ? "topic" : "queue"](target).publish(body, { delay }),
+    publish: (target, body, delaySecs) =>
+      client[target === TOPIC ? "topic" : "queue"](target).publish(body, { delaySecs }),
     async consume(queue, accept) {
       const handle = (message) => accept(message.text()) || message.reject("poison");
       const consumer = await client.queue(queue).consume(handle, { concurrency: PREFETCH });

@@ -64,14 +64,14 @@ class Connection {
   #waitingTicks = 0; // those of them at which a request was pending
 
   /** Unless mayOpenSlowly is set, opening has the same timeout as a request. isPatient disables that timeout. */
-  constructor(url, { rotation, mayOpenSlowly, isPatient }, { tls, heartbeat }, onOpen) {
+  constructor(url, { rotation, mayOpenSlowly, isPatient }, { tls, heartbeatSecs }, onOpen) {
     const secure = tls.prepare(url);
     const options = { perMessageDeflate: false, autoSelectFamily: true, lookup: rotatingLookup(rotation) };
     const socket = (this.#socket = new WebSocket(url, { ...options, ...secure.options }));
     socket.on("upgrade", (response) => secure.save((this.#transport = response.socket)));
     const fail = (code, reason) => this.end(new HoldfastError(code, `${url}: ${reason}`));
     const tick = () => this.#checkSilence(mayOpenSlowly, isPatient) || fail(Code.CONNECTION, "heartbeat timeout");
-    this.#heartbeatTimer = setInterval(tick, (heartbeat * 1000) / TICKS_PER_HEARTBEAT);
+    this.#heartbeatTimer = setInterval(tick, (heartbeatSecs * 1000) / TICKS_PER_HEARTBEAT);
     socket.on("open", () => onOpen(this));
     socket.on("message", (data, isBinary) => this.#receive(data, isBinary));
     socket.on("unexpected-response", (_, { statusCode }) => {
@@ -201,7 +201,7 @@ class Reconnector {
   }
 
   async #run() {
-    const { urls, outageTimeout } = this.#config;
+    const { urls, outageTimeoutSecs } = this.#config;
     const { signal } = this.#stopped;
     const prefix = this.#target?.kind === "topic" ? "topics/" : "";
     const path = this.#target ? prefix + encodeURIComponent(this.#target.name) : "$control";
@@ -210,7 +210,7 @@ class Reconnector {
     this.attempt = this.#config.lastSuccess.attempt; // A dead node must not delay every new connection.
     while (!signal.aborted) {
       const { attempt } = this;
-      this.#outageTimer ??= after(outageTimeout, () => this.stop(this.timeoutError(outageTimeout)));
+      this.#outageTimer ??= after(outageTimeoutSecs, () => this.stop(this.timeoutError(outageTimeoutSecs)));
       const url = `${urls[attempt % urls.length]}/${path}`;
       const rotation = Math.floor(attempt / urls.length) + (attempt % urls.length);
       const began = performance.now();

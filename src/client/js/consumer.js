@@ -9,23 +9,36 @@
 "use strict";
 const { inspect } = require("node:util");
 const { after } = require("./connection.js");
-const { Code, HoldfastError, Reject, Retry, Snooze, check, checkNoOthers, describe } = require("./errors.js");
+const {
+  Code,
+  HoldfastError,
+  Reject,
+  Retry,
+  Snooze,
+  check,
+  checkNoOthers,
+  checkPositive,
+  describe,
+} = require("./errors.js");
 const { Message, Settlement } = require("./message.js");
 const { Session } = require("./session.js");
 
 /** Validates the arguments of consume() or consumeBatch(), and returns the options of a Consumer. */
 function readConsumeOptions(handler, given, isBatch) {
   const operation = isBatch ? "consumeBatch" : "consume";
-  const { concurrency = 1, timeout = Infinity, manualAck = false, ...others } = given;
-  const { maxSize = 10, maxWait = 1, ...unknown } = others;
+  const { concurrency = 1, timeoutSecs = Infinity, manualAck = false, ...others } = given;
+  const { maxSize = 10, maxWaitSecs = 1, ...unknown } = others;
   check(typeof handler === "function", `the first argument of ${operation} must be the handler function`);
-  checkNoOthers(isBatch ? unknown : others, operation);
+  checkNoOthers(isBatch ? unknown : others, operation, isBatch ? ["timeoutSecs", "maxWaitSecs"] : ["timeoutSecs"]);
   for (const [name, value] of Object.entries({ concurrency, maxSize })) {
     check(Number.isInteger(value) && value > 0, `${name} must be a positive integer, but is ${value}`);
   }
-  check(typeof timeout === "number" && timeout > 0, `timeout must be a positive number of seconds, but is ${timeout}`);
-  check(Number.isFinite(maxWait) && maxWait >= 0, `maxWait must be a number of seconds, but is ${maxWait}`);
-  return { handler, concurrency, timeout, manualAck, isBatch, maxSize: isBatch ? maxSize : 1, maxWait };
+  checkPositive("timeoutSecs", timeoutSecs);
+  check(
+    Number.isFinite(maxWaitSecs) && maxWaitSecs >= 0,
+    `maxWaitSecs must be a number of seconds, but is ${maxWaitSecs}`,
+  );
+  return { handler, concurrency, timeoutSecs, manualAck, isBatch, maxSize: isBatch ? maxSize : 1, maxWaitSecs };
 }
 
 /** One call of the handler. */
@@ -90,9 +103,9 @@ class Consumer {
     this.isStopping = true;
     this.#returnWaiting();
     if (this.#calls.size === 0) return this.#onDrained();
-    const { gracePeriod, log } = this.#config;
-    this.#graceTimer = after(gracePeriod, () => {
-      const reason = `the grace period of ${gracePeriod} s has ended`;
+    const { gracePeriodSecs, log } = this.#config;
+    this.#graceTimer = after(gracePeriodSecs, () => {
+      const reason = `the grace period of ${gracePeriodSecs} s has ended`;
       log("warn", `queue "${this.#queue}": ${reason}; requeuing ${this.#callOf.size} unfinished messages`);
       this.#abandonCalls(new HoldfastError(Code.CLOSED, reason));
     });
@@ -113,14 +126,14 @@ class Consumer {
 
   /** Starts the calls that are due, and returns the messages that may not wait. */
   #dispatch() {
-    const { concurrency, maxSize, maxWait } = this.#options;
+    const { concurrency, maxSize, maxWaitSecs } = this.#options;
     if (this.isStopping || this.#isOverrun) return this.#returnWaiting();
     while (this.#calls.size < concurrency && this.#waiting.length >= (this.#isBatchDue ? 1 : maxSize))
       this.#startCall();
     if (this.#waiting.length === 0) return;
     this.#isOverrun = this.#calls.size === concurrency && this.#waiting.length > this.#unusedRoom();
     if (this.#isOverrun) return this.#returnWaiting();
-    this.#batchTimer ??= after(maxWait, () => {
+    this.#batchTimer ??= after(maxWaitSecs, () => {
       this.#isBatchDue = true;
       this.#dispatch();
     });
@@ -153,13 +166,13 @@ class Consumer {
 
   async #startCall() {
     const deliveries = this.#takeWaiting(this.#options.maxSize);
-    const { handler, timeout, manualAck, isBatch } = this.#options;
+    const { handler, timeoutSecs, manualAck, isBatch } = this.#options;
     const call = new Call(deliveries);
     const { signal } = call.controller;
     const messages = deliveries.map((delivery) => this.#messageFor(delivery, signal));
     this.#calls.add(call);
     for (const delivery of deliveries) this.#callOf.set(delivery, call);
-    call.timer = after(timeout, () => this.#onTimeout(call));
+    call.timer = after(timeoutSecs, () => this.#onTimeout(call));
     this.#session.update();
     try {
       await null; // The handler starts after the session has processed the frame, so that it can call the library.
@@ -199,7 +212,7 @@ class Consumer {
 
   #onFailure(call, error) {
     if (error instanceof Snooze) return this.#settleAll(call, Settlement.snooze(error));
-    if (error instanceof Retry) return this.#settleAll(call, Settlement.retry(error.message, error.after));
+    if (error instanceof Retry) return this.#settleAll(call, Settlement.retry(error.message, error.afterSecs));
     if (error instanceof Reject) return this.#settleAll(call, Settlement.reject(error.message));
     const { aborted, reason } = call.controller.signal;
     if (aborted && (error === reason || error?.name === "AbortError")) return; // The cancellation has been logged.
@@ -208,7 +221,7 @@ class Consumer {
   }
 
   #onTimeout(call) {
-    const reason = `the handler timed out after ${this.#options.timeout} s`;
+    const reason = `the handler timed out after ${this.#options.timeoutSecs} s`;
     this.#config.log("error", `queue "${this.#queue}": ${reason} on ${call.label}`);
     this.#settleAll(call, Settlement.retry(`TimeoutError: ${reason}`));
     call.controller.abort(new HoldfastError(Code.TIMEOUT, reason));

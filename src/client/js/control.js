@@ -19,7 +19,7 @@ class ControlConnection {
 
   constructor(config) {
     this.#config = config;
-    this.#reconnector = new Reconnector({ ...config, outageTimeout: Infinity }, undefined, {
+    this.#reconnector = new Reconnector({ ...config, outageTimeoutSecs: Infinity }, undefined, {
       login: () => ({}),
       loggedIn: (connection, reply) => {
         this.#connection = connection;
@@ -48,7 +48,7 @@ class ControlConnection {
   run(text, secs) {
     const reconnector = this.#reconnector;
     clearTimeout(this.#timer);
-    this.#timer = after(secs, () => reconnector.stop(reconnector.timeoutError(this.#config.connectTimeout)));
+    this.#timer = after(secs, () => reconnector.stop(reconnector.timeoutError(this.#config.connectTimeoutSecs)));
     return new Promise((resolve, reject) => {
       this.#call = { text, resolve, reject };
       if (this.isOpen) this.#send();
@@ -73,7 +73,7 @@ class ControlConnection {
     this.#config.lastSuccess.attempt = this.#reconnector.attempt;
     this.#reconnector.lastError = undefined;
     clearTimeout(this.#timer);
-    this.#timer = after(IDLE_HEARTBEATS * this.#config.heartbeat, () => this.close())?.unref();
+    this.#timer = after(IDLE_HEARTBEATS * this.#config.heartbeatSecs, () => this.close())?.unref();
     this.#connection.keepProcessAlive(false);
     this.#call.resolve(reply);
     this.#call = undefined;
@@ -117,7 +117,7 @@ class ControlPool {
 
 /**
  * Sends a command and resolves with its result. Without a command, it only verifies the certificate and the access key.
- * It fails with the code TIMEOUT after connectTimeout. The wait for a slot counts only while no call gets a reply.
+ * It fails with the code TIMEOUT after connectTimeoutSecs. The wait for a slot counts only while no call gets a reply.
  */
 async function runCommand(config, command) {
   const text = command ? JSON.stringify(command) : "";
@@ -130,9 +130,9 @@ async function runCommand(config, command) {
   let reply;
   await pool.acquire();
   try {
-    const secs = config.connectTimeout - (performance.now() - Math.max(calledAt, pool.repliedAt)) / 1000;
+    const secs = config.connectTimeoutSecs - (performance.now() - Math.max(calledAt, pool.repliedAt)) / 1000;
     if (secs <= 0) {
-      throw new HoldfastError(Code.TIMEOUT, `control connection: no response for ${config.connectTimeout} s`);
+      throw new HoldfastError(Code.TIMEOUT, `control connection: no response for ${config.connectTimeoutSecs} s`);
     }
     reply = await pool.send(config, text, secs);
   } finally {

@@ -40,25 +40,19 @@ class HoldfastError extends Error {
 class Retry extends Error {
   name = "Retry";
 
-  constructor(reason = "", { after = undefined } = {}) {
+  constructor(reason = "", options = {}) {
     super(reason);
-    check(typeof reason === "string", 'the first argument of Retry is the reason: new Retry("busy", { after: 30 })');
-    checkRetryDelay(after);
-    this.after = after;
+    this.afterSecs = readRetryDelay("Retry", reason, options);
   }
 }
 
 class Snooze extends Error {
   name = "Snooze";
 
-  constructor(reason, { after = undefined } = {}) {
+  constructor(reason, options = {}) {
     super(reason);
-    check(
-      typeof reason === "string" && after !== undefined,
-      'a snooze takes a reason and a delay: "busy", { after: 30 }',
-    );
-    checkRetryDelay(after);
-    this.after = after;
+    this.afterSecs = readRetryDelay("Snooze", reason, options);
+    check(this.afterSecs !== undefined, 'a snooze takes a reason and a delay: "busy", { afterSecs: 30 }');
   }
 }
 
@@ -71,14 +65,30 @@ function check(condition, reason) {
   if (!condition) throw new HoldfastError(Code.INVALID, reason);
 }
 
-function checkRetryDelay(after) {
-  const isValid = after === undefined || (typeof after === "number" && after >= 0 && after <= MAX_RETRY_SECS);
-  check(isValid, `the retry delay ${inspect(after)} is not a number of seconds from 0 to ${MAX_RETRY_SECS}`);
+function checkPositive(name, value) {
+  check(typeof value === "number" && value > 0, `${name} must be a positive number, but is ${inspect(value)}`);
 }
 
-/** Throws if `unknown` has a property. The caller passes the options that remain after destructuring the known ones. */
-function checkNoOthers(unknown, operation) {
-  const names = Object.keys(unknown);
+/** Validates the arguments of a retry or a snooze, and returns its optional delay in seconds. */
+function readRetryDelay(operation, reason, options) {
+  const hasForm = typeof reason === "string" && typeof options === "object";
+  check(hasForm, `the arguments of ${operation} are a reason and options: "busy", { afterSecs: 30 }`);
+  const { afterSecs: secs, ...unknown } = options;
+  checkNoOthers(unknown, operation, ["afterSecs"]);
+  const isValid = secs === undefined || (typeof secs === "number" && secs >= 0 && secs <= MAX_RETRY_SECS);
+  check(isValid, `the retry delay ${inspect(secs)} is not a number of seconds from 0 to ${MAX_RETRY_SECS}`);
+  return secs;
+}
+
+/**
+ * Throws if `unknown` has a property. The caller passes the options that remain after destructuring the known ones.
+ * `durations` lists the known options that end in Secs, which the error suggests for a name without that unit.
+ */
+function checkNoOthers(unknown, operation, durations) {
+  const names = Object.keys(unknown).map((name) => {
+    const meant = `${name.replace(/Ms$/, "")}Secs`;
+    return durations.includes(meant) ? `${name} (use ${meant}, which is in seconds)` : name;
+  });
   check(names.length === 0, `unknown option of ${operation}: ${names.join(", ")}`);
 }
 
@@ -102,7 +112,8 @@ module.exports = {
   Snooze,
   check,
   checkNoOthers,
-  checkRetryDelay,
+  checkPositive,
   describe,
+  readRetryDelay,
   typeOf,
 };

@@ -1,4 +1,5 @@
-// The API of the Holdfast client library. All times are in seconds. Every failure is a HoldfastError.
+// The API of the Holdfast client library. Every duration is in seconds, and its name ends in Secs.
+// Every failure is a HoldfastError.
 
 /**
  * Returns a client after one of the nodes has accepted the access key. One client serves any number of queues and
@@ -28,20 +29,20 @@ export interface ConnectOptions {
   /** Whether to create OpenTelemetry spans if `@opentelemetry/api` is installed. The default is true. */
   telemetry?: boolean;
   /** The time limit for connect() and for each declaration. The default is 15. */
-  connectTimeout?: number;
+  connectTimeoutSecs?: number;
   /** How long publishers and consumers try to reconnect before they fail. The default is no limit. */
-  outageTimeout?: number;
+  outageTimeoutSecs?: number;
   /** How long a shutdown waits for running handlers before it cancels them. The default is 20. */
-  gracePeriod?: number;
+  gracePeriodSecs?: number;
   /** How long a shutdown then waits for the confirmation of acks and publishes. The default is 10. */
-  closeTimeout?: number;
+  closeTimeoutSecs?: number;
   /** The maximum number of messages that are sent but not confirmed, for each destination. The default is 1000. */
   maxPending?: number;
   /**
    * The heartbeat interval. A connection is replaced after three intervals without input, or after one if a request is
    * pending. The default is 2.
    */
-  heartbeat?: number;
+  heartbeatSecs?: number;
 }
 
 /** `console`, pino and winston all have this interface. */
@@ -86,7 +87,7 @@ export interface Client {
   promote(queue: string, id: string): Promise<void>;
   /**
    * Stops all consumers as Consumer.stop() does, waits for pending publishes, and closes the connections. Handlers may
-   * still publish while they finish. Fails with Code.TIMEOUT if something is unconfirmed after `closeTimeout`.
+   * still publish while they finish. Fails with Code.TIMEOUT if something is unconfirmed after `closeTimeoutSecs`.
    * A handler may call close() but must not await it.
    */
   close(): Promise<void>;
@@ -143,7 +144,7 @@ export interface Topic<T = any> {
   readonly name: string;
   /**
    * Resolves with the message id when the cluster has confirmed the message. Messages are stored once and in call
-   * order. During an outage, the call waits unless `signal` or `outageTimeout` ends it.
+   * order. During an outage, the call waits unless `signal` or `outageTimeoutSecs` ends it.
    */
   publish(body: Body<T>, options?: PublishOptions): Promise<string>;
   /** Works like publish(), and also reports whether the message was a duplicate, and the effect of a job id. */
@@ -180,14 +181,14 @@ export interface Topic<T = any> {
   deleteSchedule(name: string): Promise<boolean>;
 }
 
-/** Set either `cron` or `every`. */
+/** Set either `cron` or `everySecs`. */
 export interface ScheduleOptions extends Pick<PublishOptions, "key" | "kind" | "subject" | "attributes"> {
   /** A cron expression, such as "0 2 * * *". */
   cron?: string;
   /** The zone of `cron`, such as "Europe/Berlin". The default is UTC. */
   timeZone?: string;
   /** An interval of up to 366 days, in whole seconds. */
-  every?: number;
+  everySecs?: number;
   /** Skips an occurrence while the previous message is unfinished. */
   skipOverlap?: boolean;
 }
@@ -210,15 +211,15 @@ export interface PublishOptions {
   key?: string;
   attributes?: Record<string, string>;
   /** The time before the first delivery, up to 365 days. The default is the queue's `delay-secs`. */
-  delay?: number;
-  /** The time of the first delivery, instead of `delay`. A past time means now. */
+  delaySecs?: number;
+  /** The time of the first delivery, instead of `delaySecs`. A past time means now. */
   deliverAt?: Date;
   /** An id of 1 to 128 bytes that is unique among a queue's pending jobs. If it is in use, nothing is stored. */
   jobId?: string;
   /** Replaces the pending job that has `jobId`, unless it is in flight. */
   replace?: boolean;
   /** The time after which the message expires. */
-  ttl?: number;
+  ttlSecs?: number;
   /** 0: in the leader's memory. 1: written by a quorum. 2: fsynced by a quorum. The default is the queue's. */
   durability?: 0 | 1 | 2;
   /** From 1 (first) to 16. The default is 8. */
@@ -270,7 +271,7 @@ export interface Queue<T = any> extends Topic<T> {
   /** Changes the delivery time of a pending job, unless it is in flight. */
   rescheduleJob(
     jobId: string,
-    options: { deliverAt: Date } | { delay: number },
+    options: { deliverAt: Date } | { delaySecs: number },
   ): Promise<"rescheduled" | "not_found" | "in_flight">;
 }
 
@@ -286,7 +287,7 @@ export interface Job {
   finishedAt?: Date;
   attempts?: number;
   /** The seconds from the last delivery to the outcome. */
-  duration?: number;
+  durationSecs?: number;
   /** Requires the inspect or manage permission. */
   consumer?: string;
   /** Requires the inspect or manage permission. */
@@ -297,7 +298,7 @@ export interface ConsumeOptions {
   /** The maximum number of concurrent handler calls. The default is 1. */
   concurrency?: number;
   /** After this time, the handler's signal aborts and the message is retried. The default is no limit. */
-  timeout?: number;
+  timeoutSecs?: number;
   /**
    * If this is true, returning does not acknowledge. The message counts towards `concurrency` until the application
    * settles it.
@@ -309,7 +310,7 @@ export interface BatchOptions extends ConsumeOptions {
   /** The maximum number of messages in a batch. The default is 10. */
   maxSize?: number;
   /** How long the first message of a batch waits for more messages. The default is 1. */
-  maxWait?: number;
+  maxWaitSecs?: number;
 }
 
 export interface Consumer {
@@ -319,7 +320,7 @@ export interface Consumer {
    */
   readonly done: Promise<void>;
   /**
-   * Takes no more messages and waits for the running handlers. After `gracePeriod`, it aborts their signals and
+   * Takes no more messages and waits for the running handlers. After `gracePeriodSecs`, it aborts their signals and
    * requeues their messages. A handler may call stop() but must not await it.
    */
   stop(): Promise<void>;
@@ -374,26 +375,26 @@ export interface Message<T = any> {
   ): void;
   /** Acknowledges the message. Like retry() and reject(), returns false if it is already settled or revoked. */
   ack(): boolean;
-  /** Requests a new delivery, after `after` seconds or else after the queue's backoff. */
-  retry(reason?: string, options?: { after?: number }): boolean;
-  /** Postpones the message by `after` seconds without using an attempt. */
-  snooze(reason: string, options: { after: number }): boolean;
+  /** Requests a new delivery, after `afterSecs` seconds or else after the queue's backoff. */
+  retry(reason?: string, options?: { afterSecs?: number }): boolean;
+  /** Postpones the message by `afterSecs` seconds without using an attempt. */
+  snooze(reason: string, options: { afterSecs: number }): boolean;
   /** Dead-letters the message. */
   reject(reason?: string): boolean;
 }
 
 /** A handler throws this to retry its message without logging an error. It counts towards `max-deliveries`. */
 export class Retry extends Error {
-  /** `after` is the delay, of up to 365 days. The default is the queue's backoff. */
-  constructor(reason?: string, options?: { after?: number });
-  readonly after?: number;
+  /** `afterSecs` is the delay, of up to 365 days. The default is the queue's backoff. */
+  constructor(reason?: string, options?: { afterSecs?: number });
+  readonly afterSecs?: number;
 }
 
 /** A handler throws this to postpone its message. It uses no attempt and does not count as a delivery. */
 export class Snooze extends Error {
-  /** `after` is the delay, from one second to 365 days. */
-  constructor(reason: string, options: { after: number });
-  readonly after: number;
+  /** `afterSecs` is the delay, from one second to 365 days. */
+  constructor(reason: string, options: { afterSecs: number });
+  readonly afterSecs: number;
 }
 
 /** A handler throws this to dead-letter its message. */

@@ -114,12 +114,12 @@ class Connections {
     if (errors.some(Boolean)) throw errors.find(Boolean);
   }
 
-  /** Resolves with an error if a publish is still unconfirmed after closeTimeout. */
+  /** Resolves with an error if a publish is still unconfirmed after closeTimeoutSecs. */
   async #closePublishers() {
     const publishers = [...this.#publishers.values()];
     let timer;
     const isLate = await new Promise((resolve) => {
-      timer = after(this.config.closeTimeout, () => resolve(true));
+      timer = after(this.config.closeTimeoutSecs, () => resolve(true));
       Promise.all(publishers.map((publisher) => publisher.flush())).then(() => resolve(false));
     });
     clearTimeout(timer);

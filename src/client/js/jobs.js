@@ -15,8 +15,17 @@ const expect = (values) => (error) => {
 
 function decodeJob({ id, state, ready_ms, outcome, finished_ms, attempts, duration_ms, consumer, last_error }) {
   if (state !== "finished") return { id, state, readyAt: dateOf(ready_ms) };
-  const duration = duration_ms && duration_ms / 1000;
-  return { id, state, outcome, finishedAt: dateOf(finished_ms), attempts, duration, consumer, lastError: last_error };
+  const durationSecs = duration_ms && duration_ms / 1000;
+  return {
+    id,
+    state,
+    outcome,
+    finishedAt: dateOf(finished_ms),
+    attempts,
+    durationSecs,
+    consumer,
+    lastError: last_error,
+  };
 }
 
 function getJob(run, job) {
@@ -31,11 +40,14 @@ function changeJob(run, command) {
 
 const cancelJob = (run, job) => changeJob(run, { cmd: "job cancel", job });
 
-function rescheduleJob(run, job, { deliverAt, delay, ...unknown }) {
-  checkNoOthers(unknown, "rescheduleJob");
-  check((deliverAt === undefined) !== (delay === undefined), "rescheduleJob needs either { deliverAt } or { delay }");
+function rescheduleJob(run, job, { deliverAt, delaySecs, ...unknown }) {
+  checkNoOthers(unknown, "rescheduleJob", ["delaySecs"]);
+  check(
+    (deliverAt === undefined) !== (delaySecs === undefined),
+    "rescheduleJob needs either { deliverAt } or { delaySecs }",
+  );
   const at = dateOf(timeOf("deliverAt", deliverAt))?.toISOString();
-  return changeJob(run, { cmd: "job reschedule", job, at, delay: wholeSeconds("delay", delay) });
+  return changeJob(run, { cmd: "job reschedule", job, at, delay: wholeSeconds("delaySecs", delaySecs) });
 }
 
 function decodeStatus({ state, failure, next_ms, last_ms, last_id, published, skipped }) {
@@ -43,13 +55,19 @@ function decodeStatus({ state, failure, next_ms, last_ms, last_id, published, sk
 }
 
 async function declareSchedule(run, name, content, options) {
-  const { cron, timeZone, every, skipOverlap, key, kind, subject, attributes, ...unknown } = options;
-  checkNoOthers(unknown, "declareSchedule");
-  check((cron === undefined) !== (every === undefined), "declareSchedule needs either the option cron or every");
+  const { cron, timeZone, everySecs, skipOverlap, key, kind, subject, attributes, ...unknown } = options;
+  checkNoOthers(unknown, "declareSchedule", ["everySecs"]);
+  check(
+    (cron === undefined) !== (everySecs === undefined),
+    "declareSchedule needs either the option cron or everySecs",
+  );
   const encoded = encodeMessage(content, { attributes });
   check(typeof encoded.body === "string", "the body of a schedule must be text or JSON, not binary data");
-  check(every === undefined || Number.isInteger(every), `every must be a whole number of seconds, but is ${every}`);
-  const timing = { cron, "time-zone": timeZone, every };
+  check(
+    everySecs === undefined || Number.isInteger(everySecs),
+    `everySecs must be a whole number, but is ${everySecs}`,
+  );
+  const timing = { cron, "time-zone": timeZone, every: everySecs };
   const overlap = skipOverlap ? "skip" : undefined;
   const message = { body: encoded.body, attributes: encoded.attributes, key, kind, subject };
   const result = await run({ cmd: "schedule declare", name, ...timing, overlap, ...message });

@@ -1,6 +1,6 @@
 // Converts between the application's view of a message and the frames of the protocol.
 "use strict";
-const { Code, HoldfastError, Snooze, check, checkNoOthers, checkRetryDelay } = require("./errors.js");
+const { Code, HoldfastError, Snooze, check, checkNoOthers, readRetryDelay } = require("./errors.js");
 
 const BINARY = 2;
 const MAX_BODY_BYTES = 1024 * 1024;
@@ -8,9 +8,10 @@ const MAX_REASON_BYTES = 256;
 
 /** Returns the publish request for a body and the options of publish(). Its body is a string or a Uint8Array. */
 function encodeMessage(body, options) {
-  const { key, attributes, delay, ttl, durability, priority, dedupId, kind, subject, json, ...others } = options;
+  const { key, attributes, delaySecs, ttlSecs, durability, priority, dedupId, kind, subject, json, ...others } =
+    options;
   const { deliverAt, jobId, replace, ...unknown } = others;
-  checkNoOthers(unknown, "publish");
+  checkNoOthers(unknown, "publish", ["delaySecs", "ttlSecs"]);
   const isJson = json || !(typeof body === "string" || body instanceof Uint8Array);
   const content = isJson ? toJson(body) : body;
   const size = Buffer.byteLength(content);
@@ -23,8 +24,8 @@ function encodeMessage(body, options) {
     body: content,
     publisherkey: key,
     attributes: isJson ? { "content-type": "application/json", ...attributes } : attributes,
-    delay: wholeSeconds("delay", delay),
-    ttl: wholeSeconds("ttl", ttl),
+    delay: wholeSeconds("delaySecs", delaySecs),
+    ttl: wholeSeconds("ttlSecs", ttlSecs),
     durability,
     priority,
     dedupid: dedupId,
@@ -95,8 +96,12 @@ const Settlement = {
   /** Requeues a message whose handler was interrupted by a shutdown. This does not count as a failure. */
   REQUEUE: { ack: 0, requeue: true },
   /** Without a delay, the queue's backoff applies. */
-  retry: (reason, after) => ({ ack: 0, retry: wholeSeconds("after", after) ?? true, reason: encodeReason(reason) }),
-  snooze: ({ message, after }) => ({ ack: 0, snooze: wholeSeconds("after", after), reason: encodeReason(message) }),
+  retry: (reason, secs) => ({ ack: 0, retry: wholeSeconds("afterSecs", secs) ?? true, reason: encodeReason(reason) }),
+  snooze: ({ message, afterSecs }) => ({
+    ack: 0,
+    snooze: wholeSeconds("afterSecs", afterSecs),
+    reason: encodeReason(message),
+  }),
   reject: (reason) => ({ ack: 0, reason: encodeReason(reason) }),
   isRejection: ({ ack, retry, snooze, unseen, requeue }) =>
     ack === 0 && (retry ?? snooze) === undefined && !unseen && !requeue,
@@ -160,10 +165,8 @@ class Message {
     return this.#settle(Settlement.ACK);
   }
 
-  retry(reason = "", { after = undefined } = {}) {
-    check(typeof reason === "string", 'the first argument of retry() is the reason: retry("busy", { after: 30 })');
-    checkRetryDelay(after);
-    return this.#settle(Settlement.retry(reason, after));
+  retry(reason = "", options = {}) {
+    return this.#settle(Settlement.retry(reason, readRetryDelay("retry", reason, options)));
   }
 
   snooze(reason, options) {

@@ -3,19 +3,19 @@
 const { readFile } = require("node:fs/promises");
 const { hostname } = require("node:os");
 const { ControlPool } = require("./control.js");
-const { Code, HoldfastError, check, checkNoOthers } = require("./errors.js");
+const { Code, HoldfastError, check, checkNoOthers, checkPositive } = require("./errors.js");
 const { loadTelemetry } = require("./telemetry.js");
 const { Tls } = require("./tls.js");
 
 const LIBRARY = "holdfast-javascript/0.1.0";
 
 const NUMBER_DEFAULTS = {
-  connectTimeout: 15,
-  outageTimeout: Infinity,
-  gracePeriod: 20,
-  closeTimeout: 10,
+  connectTimeoutSecs: 15,
+  outageTimeoutSecs: Infinity,
+  gracePeriodSecs: 20,
+  closeTimeoutSecs: 10,
   maxPending: 1000,
-  heartbeat: 2,
+  heartbeatSecs: 2,
 };
 
 // All levels go to standard error, so that the library never mixes its records with the program's output.
@@ -56,11 +56,10 @@ function readNumbers(given) {
   const numbers = { ...NUMBER_DEFAULTS };
   for (const name in numbers) {
     const value = (numbers[name] = given[name] ?? numbers[name]);
-    const isValid = typeof value === "number" && (value > 0 || (value === 0 && name === "gracePeriod"));
-    check(isValid, `${name} must be a positive number, but is ${value}`);
+    if (value !== 0 || name !== "gracePeriodSecs") checkPositive(name, value);
     delete given[name];
   }
-  checkNoOthers(given, "connect");
+  checkNoOthers(given, "connect", Object.keys(numbers));
   return numbers;
 }
 

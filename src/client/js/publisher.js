@@ -54,7 +54,7 @@ class Publisher {
   constructor(config, target, onIdleTimeout) {
     this.#config = config;
     this.#target = target;
-    this.#idleTimer = after(IDLE_HEARTBEATS * config.heartbeat, () => {
+    this.#idleTimer = after(IDLE_HEARTBEATS * config.heartbeatSecs, () => {
       this.#idleTimer.refresh();
       if (this.#inFlight > 0 && !this.#reconnector) this.#start(); // The login fences the old connection.
       onIdleTimeout();

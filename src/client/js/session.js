@@ -80,10 +80,10 @@ class Session {
     });
   }
 
-  /** Sends the remaining settlements and logs out, within closeTimeout. The owner's capacity must be 0. */
+  /** Sends the remaining settlements and logs out, within closeTimeoutSecs. The owner's capacity must be 0. */
   close() {
     this.#isClosing = true;
-    const timer = after(this.#config.closeTimeout, () => {
+    const timer = after(this.#config.closeTimeoutSecs, () => {
       const reason = `queue "${this.#queue}": ${this.#inFlight.size} unconfirmed messages may be delivered again`;
       this.#reconnector.stop(this.#inFlight.size > 0 ? new HoldfastError(Code.TIMEOUT, reason) : null);
     });

@@ -41,7 +41,7 @@ async function declare(client) {
 async function call(client) {
   const queue = client.queue(args.queue);
   const target = args.what === "topic" ? client.topic(args.queue) : queue;
-  const timing = { cron: args.cron, timeZone: args["time-zone"], every: number("every") };
+  const timing = { cron: args.cron, timeZone: args["time-zone"], everySecs: number("every") };
   const options = {
     ...timing,
     skipOverlap: "skip-overlap" in args,
@@ -55,7 +55,7 @@ async function call(client) {
     job: async (name) => (await queue.getJob(name)) ?? { code: 226 },
     cancel: async (name) => ({ code: codes[await queue.cancelJob(name)] }),
     at: async (name) => ({ code: codes[await queue.rescheduleJob(name, { deliverAt })] }),
-    after: async (name) => ({ code: codes[await queue.rescheduleJob(name, { delay: number("delay") })] }),
+    after: async (name) => ({ code: codes[await queue.rescheduleJob(name, { delaySecs: number("delay") })] }),
     declare: (name) => target.declareSchedule(name, args.body, options),
     schedule: async (name) => (await target.getSchedule(name)) ?? { code: 609 },
     publish: async (body) => void (await queue.publish(body)),
@@ -77,8 +77,8 @@ function publishOptions() {
   return {
     key: args.key,
     attributes: Object.keys(attributes).length > 0 ? attributes : undefined,
-    delay: number("delay"),
-    ttl: number("ttl"),
+    delaySecs: number("delay"),
+    ttlSecs: number("ttl"),
     durability: number("durability"),
     priority: number("priority"),
     dedupId: args.dedupid,
@@ -150,8 +150,8 @@ async function handle(message) {
   receive(message);
   const action = actionFor(message);
   if (action === "fail") throw new DriverError(message.text());
-  if (action === "snooze" && !existsSync(args.gate)) throw new Snooze("busy", { after: 3600 });
-  if (action === "later") throw new Retry("later", { after: 2 });
+  if (action === "snooze" && !existsSync(args.gate)) throw new Snooze("busy", { afterSecs: 3600 });
+  if (action === "later") throw new Retry("later", { afterSecs: 2 });
   if (action === "reject") throw new Reject(message.text());
   if (action === "wait") await waitForGate();
   if (action === "block") {
@@ -164,7 +164,7 @@ async function handle(message) {
 function nack(/** @type {Message} */ message) {
   const action = actionFor(message);
   return action === "later"
-    ? message.retry("later", { after: 2 })
+    ? message.retry("later", { afterSecs: 2 })
     : action === "reject" && message.reject(message.text());
 }
 
@@ -186,9 +186,13 @@ async function handleBatch(messages) {
 
 /** @param {import("holdfast-mq").Queue} queue */
 async function consumeOne(queue) {
-  const options = { concurrency: number("concurrency"), timeout: number("timeout"), manualAck: Boolean(args.manual) };
+  const options = {
+    concurrency: number("concurrency"),
+    timeoutSecs: number("timeout"),
+    manualAck: Boolean(args.manual),
+  };
   const consumer = args.batch
-    ? await queue.consumeBatch(handleBatch, { ...options, maxSize: number("batch"), maxWait: number("batch-wait") })
+    ? await queue.consumeBatch(handleBatch, { ...options, maxSize: number("batch"), maxWaitSecs: number("batch-wait") })
     : await queue.consume(args.manual ? handleManually : handle, options);
   if (args.cancel) terminated.then(() => consumer.stop());
   await consumer.done;
@@ -206,11 +210,11 @@ try {
     ca: args.ca,
     logger: args["default-log"] ? undefined : { info: logAs("info"), warn: logAs("warning"), error: logAs("error") },
     listener: ({ type, error }) => emit(type, { reason: error?.message }),
-    connectTimeout: number("connect-timeout"),
-    outageTimeout: number("outage-timeout"),
-    gracePeriod: number("grace"),
-    closeTimeout: number("close-timeout"),
-    heartbeat: number("heartbeat"),
+    connectTimeoutSecs: number("connect-timeout"),
+    outageTimeoutSecs: number("outage-timeout"),
+    gracePeriodSecs: number("grace"),
+    closeTimeoutSecs: number("close-timeout"),
+    heartbeatSecs: number("heartbeat"),
     maxPending: number("max-pending"),
   });
   const finished = { declare, publish, consume, call }[job]?.(client);

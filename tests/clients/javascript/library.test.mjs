@@ -7,12 +7,12 @@ import { readdirSync } from "node:fs";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
-import { Code, Retry, connect } from "holdfast-mq";
+import { Code, Retry, Snooze, connect } from "holdfast-mq";
 import { Tls } from "./node_modules/holdfast-mq/tls.js";
 import { ctl, long, testExamples, until } from "./examples.mjs";
 
 async function open(t, options) {
-  const client = await connect({ connectTimeout: 80, logger: { info() {}, warn() {}, error() {} }, ...options });
+  const client = await connect({ connectTimeoutSecs: 80, logger: { info() {}, warn() {}, error() {} }, ...options });
   t.after(() => client.close());
   return client;
 }
@@ -50,13 +50,13 @@ test("mistakes in arguments are reported as INVALID", async (t) => {
   const queue = client.queue("js-unused");
   await assert.rejects(queue.publish("a", { deliverAt: Date.now() }), invalid(/valid Date/));
   await assert.rejects(queue.rescheduleJob("a", new Date()), invalid(/either/));
-  await assert.rejects(queue.declareSchedule("s", Buffer.from("a"), { every: 5 }), invalid(/binary/));
+  await assert.rejects(queue.declareSchedule("s", Buffer.from("a"), { everySecs: 5 }), invalid(/binary/));
   await assert.rejects(queue.declareSchedule("s", "a", { cron: "0 2 * * *", tz: "UTC" }), invalid(/unknown.*tz/));
-  await assert.rejects(queue.declareSchedule("s", "a", { every: 0.5 }), invalid(/whole number.*0\.5/));
+  await assert.rejects(queue.declareSchedule("s", "a", { everySecs: 0.5 }), invalid(/whole number.*0\.5/));
   assert.throws(() => client.queue(""), invalid(/name/));
   assert.throws(() => client.queue(JSON.parse('"\\ud800"')), invalid(/name/));
-  assert.throws(() => new Retry("busy", { after: -1 }), invalid(/retry delay/));
-  assert.throws(() => new Retry("busy", { after: "2" }), invalid(/retry delay '2' is not a number/));
+  assert.throws(() => new Retry("busy", { afterSecs: -1 }), invalid(/retry delay/));
+  assert.throws(() => new Retry("busy", { afterSecs: "2" }), invalid(/retry delay '2' is not a number/));
   await assert.rejects(queue.publish(undefined), invalid(/JSON/));
   await assert.rejects(queue.publish({ n: 1n }), invalid(/JSON/));
   await assert.rejects(queue.publish(new ArrayBuffer(1)), invalid(/Uint8Array/));
@@ -72,6 +72,26 @@ test("mistakes in arguments are reported as INVALID", async (t) => {
   assert.equal((await queue.publishMany(["a"]))[0].error.code, Code.INVALID);
   await client.close();
   await assert.rejects(queue.publish("a"), { code: Code.CLOSED });
+});
+
+test("a duration without its unit is an unknown option, and the error has the right name", async (t) => {
+  const queue = (await open(t)).queue("js-unused");
+  const calls = {
+    "connectTimeout outageTimeout gracePeriod closeTimeout heartbeat": connect,
+    "delay delayMs ttl": (options) => queue.publish("a", options),
+    delay: (options) => queue.rescheduleJob("a", options),
+    every: (options) => queue.declareSchedule("s", "a", options),
+    timeout: (options) => queue.consume(() => {}, options),
+    maxWait: (options) => queue.consumeBatch(() => {}, options),
+    after: async (options) => new Retry("busy", options),
+    afterMs: async (options) => new Snooze("busy", options),
+  };
+  for (const [names, call] of Object.entries(calls)) {
+    for (const name of names.split(" ")) {
+      const message = new RegExp(`unknown option .* ${name} \\(use ${name.replace(/Ms$/, "")}Secs`);
+      await assert.rejects(call({ [name]: 60000 }), { code: Code.INVALID, message });
+    }
+  }
 });
 
 test("the signal of publishMany also ends its wait for other pending messages", async (t) => {
@@ -151,7 +171,7 @@ test("spans follow the messaging conventions, and the trace continues across the
 
   exporter.reset();
   await queue.publishMany([{ body: "a" }, { body: "b" }]);
-  await queue.consumeBatch(() => {}, { maxSize: 2, maxWait: 600 });
+  await queue.consumeBatch(() => {}, { maxSize: 2, maxWaitSecs: 600 });
   await until(() => named("process js-traced").length === 1);
   const [batch] = named("process js-traced");
   assert.equal(batch.attributes["messaging.batch.message_count"], 2);
@@ -164,7 +184,7 @@ test("spans follow the messaging conventions, and the trace continues across the
 test("a handler can cancel a job during the grace period", async (t) => {
   const client = await open(t);
   const queue = await client.declareQueue("js-grace-job");
-  await queue.publishMany([{ body: "reminder", jobId: "a", delay: 3600 }, { body: "paid" }]);
+  await queue.publishMany([{ body: "reminder", jobId: "a", delaySecs: 3600 }, { body: "paid" }]);
   let result;
   await queue.consume(async () => {
     client.close();
@@ -175,7 +195,7 @@ test("a handler can cancel a job during the grace period", async (t) => {
 });
 
 test("an idle control connection does not keep the process running", async () => {
-  const script = `const client = await (await import("holdfast-mq")).connect({ heartbeat: 600, connectTimeout: 80 });
+  const script = `const client = await (await import("holdfast-mq")).connect({ heartbeatSecs: 600, connectTimeoutSecs: 80 });
     const queue = await client.declareQueue("js-job-exit");
     console.log(await queue.cancelJob("a"));`;
   const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "--eval", script]);

@@ -269,7 +269,7 @@ async function fill() {
     await publishMany(200, "invoices");
     amqp().open_receiver({ source: "invoices", autoaccept: false, credit_window: 0 }).add_credit(FEW);
     reminderIds = await publishMany(FEW, "reminders", (body) =>
-      library.queue("reminders").publish(body, { delay: 86400 }),
+      library.queue("reminders").publish(body, { delaySecs: 86400 }),
     );
     await publishMany(FEW, "failures");
     const rejecter = await library.queue("failures").consume(() => Promise.reject(new Reject("drill")));

@@ -20,7 +20,7 @@ async function handle(message) {
   // If sendEmail() throws, the library logs the error and retries the job with the queue's backoff.
   const result = await sendEmail(to, message);
   // A rate limit is not the job's fault, so a snooze uses no attempt.
-  if (result === "rate-limited") throw new Snooze("the mail service is busy", { after: 2 });
+  if (result === "rate-limited") throw new Snooze("the mail service is busy", { afterSecs: 2 });
   console.log(`sent to ${to}`);
 }
 
@@ -30,6 +30,6 @@ const emails = await client.declareQueue(process.env.QUEUE ?? "emails", { maxDel
 // close() lets the running handlers finish. After the grace period, it cancels them and requeues their jobs.
 for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => client.close());
 
-const consumer = await emails.consume(handle, { concurrency: 8, timeout: 60 });
+const consumer = await emails.consume(handle, { concurrency: 8, timeoutSecs: 60 });
 await consumer.done;
 console.log("stopped");
