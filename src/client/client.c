@@ -14,6 +14,7 @@
 #include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
@@ -81,7 +82,7 @@ copy_options(const struct holdfast_options *o)
 {
     struct holdfast_options copy = *o;
     copy.urls = copy_text(o->urls);
-    copy.access_key = NULL;
+    copy.access_key = copy_text(o->access_key);
     copy.ca = copy_text(o->ca);
     copy.host = copy_text(o->host);
     copy.name = o->name != NULL ? copy_text(o->name) : default_name();
@@ -115,18 +116,75 @@ check_options(const struct holdfast_options *o,
     return 0;
 }
 
+/* Returns value if it is set, or else a non-empty environment variable, or NULL. */
+static const char *
+or_environment(const char *value, const char *variable)
+{
+    if (value != NULL)
+        return value;
+    value = secure_getenv(variable);
+    return value != NULL && value[0] != '\0' ? value : NULL;
+}
+
+static int
+parse_access_key(const char *key, struct client_login *login, struct holdfast_error *error)
+{
+    if (key == NULL)
+        return client_fail(error, HOLDFAST_INVALID,
+                           "no access key: set HOLDFAST_ACCESS_KEY or the option "
+                           "access_key ('holdfastctl key create' creates a key)");
+    size_t id_size = strcspn(key, ":");
+    const char *secret = key + id_size + (key[id_size] == ':');
+    size_t secret_size = strlen(secret);
+    if (id_size == 0 || id_size >= sizeof login->username || secret_size == 0 ||
+        secret_size >= sizeof login->password)
+        return client_fail(error, HOLDFAST_INVALID, "the access key must have the form ID:SECRET");
+    *login = (struct client_login){.username = ""};
+    memcpy(login->username, key, id_size);
+    memcpy(login->password, secret, secret_size);
+    return 0;
+}
+
+int
+client_configure(struct holdfast *c, struct holdfast_error *error)
+{
+    if (c->is_configured)
+        return 0;
+    struct holdfast_options o = c->options;
+    o.urls = or_environment(o.urls, "HOLDFAST_URL");
+    o.ca = or_environment(o.ca, "HOLDFAST_CA");
+    if (o.urls == NULL)
+        return client_fail(error, HOLDFAST_INVALID,
+                           "no address: set HOLDFAST_URL or the option urls to "
+                           "wss://HOST[:PORT]");
+    const char *key = or_environment(o.access_key, "HOLDFAST_ACCESS_KEY");
+    int code = parse_access_key(key, &c->login, error);
+    if (code == 0)
+        code = check_options(&o, &c->login, error);
+    if (code != 0)
+        return code;
+    if (c->options.urls == NULL)
+        c->options.urls = copy_text(o.urls);
+    if (c->options.ca == NULL)
+        c->options.ca = copy_text(o.ca);
+    c->is_configured = true;
+    return 0;
+}
+
 int
 client_create(const struct holdfast_options *options,
               const struct client_login *login,
               struct holdfast **ret_client,
               struct holdfast_error *error)
 {
-    int code = check_options(options, login, error);
+    int code = login != NULL ? check_options(options, login, error) : 0;
     if (code != 0)
         return code;
     struct holdfast *c = mem_calloc(1, sizeof *c);
     c->options = copy_options(options);
-    c->login = *login;
+    if (login != NULL)
+        c->login = *login;
+    c->is_configured = c->is_verified = login != NULL;
     c->grace_by_ms = CLIENT_NEVER;
     c->close_by_ms = CLIENT_NEVER;
     list_init(&c->publishers);
@@ -154,6 +212,7 @@ client_destroy(struct holdfast *c)
     (void)pthread_mutex_destroy(&c->lock);
     bytes_fini(&c->declared);
     mem_free((char *)c->options.urls);
+    mem_free_secret((char *)c->options.access_key);
     mem_free((char *)c->options.ca);
     mem_free((char *)c->options.host);
     mem_free((char *)c->options.name);

@@ -29,10 +29,11 @@ struct client_login {
 };
 
 struct holdfast {
-    /* The options with defaults applied. urls, ca, host and name are owned copies, and
-     * access_key is NULL. */
+    /* The options with defaults applied. The strings are owned copies. */
     struct holdfast_options options;
     struct client_login login;
+    bool is_configured; /* True once login, options.urls and options.ca are complete and valid. */
+    bool is_verified;   /* True after the first login. holdfastctl verifies the cluster itself. */
     /* True if error messages should name holdfastctl flags instead of library
      * options. */
     bool has_flags;
@@ -73,13 +74,17 @@ struct holdfast {
 
 /* Stores code and the formatted reason in error, unless error is NULL. Returns code. */
 int client_fail(struct holdfast_error *error, int code, const char *format, ...) PRINTF_LIKE(3, 4);
-/* Validates and copies the options and creates a client without connecting. It uses
- * login instead of options->access_key, and does not read the environment. Returns 0,
+/* Copies the options and creates a client without connecting. If login is not NULL, it validates
+ * the options, and the client ignores options->access_key and the environment. Returns 0,
  * HOLDFAST_INVALID or HOLDFAST_SYSTEM. */
 int client_create(const struct holdfast_options *options,
                   const struct client_login *login,
                   struct holdfast **ret_client,
                   struct holdfast_error *error);
+
+/* Completes the options from the environment and validates them, unless that has succeeded
+ * before. Returns 0 or HOLDFAST_INVALID. Requires the lock. */
+int client_configure(struct holdfast *client, struct holdfast_error *error);
 
 /* Wipes the credentials and frees the client. Its threads must have ended. */
 void client_destroy(struct holdfast *client);

@@ -282,6 +282,7 @@ handle_login(struct connection *l, const struct fields *reply)
     if (is_extended(l) && fields_find(reply, "batch", JSON_TRUE) == NULL)
         return set_failure(l, "the server does not support batches");
     l->is_logged_in = true;
+    l->client->is_verified = true;
     l->is_adopted = false;
     l->missing_reports = 0;
     l->has_tried = true;
@@ -465,12 +466,9 @@ is_final(const struct connection *l)
     int code = l->reason.code;
     if (l->is_adopted)
         return true;
-    /* The next two errors are permanent only for a control connection, such as the one
-     * with which holdfast_connect() checks the login. Publishers and consumers retry,
-     * because a certificate that passed that check and fails later is probably being
-     * replaced. */
+    /* A certificate that was valid earlier and fails now is probably being replaced. */
     if (code == HOLDFAST_CERTIFICATE || code == HOLDFAST_INVALID)
-        return is_control(l);
+        return is_control(l) || !l->client->is_verified;
     return code != HOLDFAST_CONNECTION && code != HOLDFAST_TOO_LARGE && code != FAILURE_SESSION &&
            !connection_is_retryable(code);
 }
@@ -661,6 +659,8 @@ connection_start(struct connection *l, const char *queue, struct holdfast_error 
     sigset_t all;
     sigset_t before;
     int code = client_check_queue(queue, error);
+    if (code == 0)
+        code = client_configure(l->client, error);
     if (code != 0)
         return code;
     if (queue != NULL)

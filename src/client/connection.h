@@ -110,8 +110,8 @@ struct connection {
 
 /* Starts the connection's thread. The caller must first set l->client and
  * l->role. queue is copied and may be NULL. Returns 0, HOLDFAST_INVALID for an
- * invalid queue name, or HOLDFAST_SYSTEM. Do not call connection_join() after a
- * failure. */
+ * invalid queue name or configuration, or HOLDFAST_SYSTEM. Requires the lock. Do not call
+ * connection_join() after a failure. */
 int connection_start(struct connection *l, const char *queue, struct holdfast_error *error);
 /* Waits for the thread to end and frees its resources. Call it without the lock, unless
  * has_ended is set. */

@@ -1,4 +1,4 @@
-/* Implements connecting, stopping and closing a client. */
+/* Implements creating, connecting, stopping and closing a client. */
 #include "client/holdfast.h"
 
 #include "base/now.h"
@@ -7,36 +7,16 @@
 #include "client/publisher.h"
 
 #include <errno.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/eventfd.h>
 
-/* Returns value if it is set, or else a non-empty environment variable, or NULL. */
-static const char *
-or_environment(const char *value, const char *variable)
+int
+holdfast_create(const struct holdfast_options *options,
+                struct holdfast **ret_client,
+                struct holdfast_error *error)
 {
-    if (value != NULL)
-        return value;
-    value = secure_getenv(variable);
-    return value != NULL && value[0] != '\0' ? value : NULL;
-}
-
-static int
-parse_access_key(const char *key, struct client_login *login, struct holdfast_error *error)
-{
-    if (key == NULL)
-        return client_fail(error, HOLDFAST_INVALID,
-                           "no access key: set HOLDFAST_ACCESS_KEY or the option "
-                           "access_key ('holdfastctl key create' creates a key)");
-    size_t id_size = strcspn(key, ":");
-    const char *secret = key + id_size + (key[id_size] == ':');
-    size_t secret_size = strlen(secret);
-    if (id_size == 0 || id_size >= sizeof login->username || secret_size == 0 ||
-        secret_size >= sizeof login->password)
-        return client_fail(error, HOLDFAST_INVALID, "the access key must have the form ID:SECRET");
-    memcpy(login->username, key, id_size);
-    memcpy(login->password, secret, secret_size);
-    return 0;
+    const struct holdfast_options defaults = {.urls = NULL};
+    *ret_client = NULL;
+    return client_create(options != NULL ? options : &defaults, NULL, ret_client, error);
 }
 
 int
@@ -44,29 +24,14 @@ holdfast_connect(const struct holdfast_options *options,
                  struct holdfast **ret_client,
                  struct holdfast_error *error)
 {
-    struct holdfast_options o = {.urls = NULL};
-    struct client_login login = {.username = ""};
-    struct holdfast *client = NULL;
-    if (options != NULL)
-        o = *options;
-    o.urls = or_environment(o.urls, "HOLDFAST_URL");
-    o.ca = or_environment(o.ca, "HOLDFAST_CA");
-    *ret_client = NULL;
-    if (o.urls == NULL)
-        return client_fail(error, HOLDFAST_INVALID,
-                           "no address: set HOLDFAST_URL or the option urls to "
-                           "wss://HOST[:PORT]");
-    int code = parse_access_key(or_environment(o.access_key, "HOLDFAST_ACCESS_KEY"), &login, error);
-    if (code == 0)
-        code = client_create(&o, &login, &client, error);
-    explicit_bzero(&login, sizeof login);
+    int code = holdfast_create(options, ret_client, error);
     if (code != 0)
         return code;
-    code = control_check_login(client, error);
-    if (code == 0)
-        *ret_client = client;
-    else
-        client_destroy(client);
+    code = control_check_login(*ret_client, error);
+    if (code != 0) {
+        client_destroy(*ret_client);
+        *ret_client = NULL;
+    }
     return code;
 }
 

@@ -148,6 +148,12 @@ struct holdfast_options {
     void *context; /* The last argument of the four callbacks above. */
 };
 
+/* Creates a client that checks the options, reads the environment and connects at its first
+ * use, so a server can start while the cluster is down. options may be NULL. Free the client
+ * with holdfast_close(). Fails only with HOLDFAST_SYSTEM. */
+int holdfast_create(const struct holdfast_options *options,
+                    struct holdfast **ret_client,
+                    struct holdfast_error *error);
 /* Creates a client after a node has accepted the access key. options may be NULL. Free
  * the client with holdfast_close(). */
 int holdfast_connect(const struct holdfast_options *options,

@@ -63,6 +63,13 @@ export function testExamples(language, programs) {
     assert.deepEqual({ messages, dead_letter }, { messages: 1, dead_letter: 1 });
   });
 
+  test("the web server starts without the cluster, and responds with the status 503", long, async (t) => {
+    const web = start(t, ["env", "HOLDFAST_URL=wss://localhost:1", ...programs.web("unused")]);
+    await until(() => /listening on .*\n/.test(web.output));
+    const url = `http://${web.output.match(/listening on (.*)/)[1]}/emails`;
+    assert.equal((await fetch(url, { method: "POST", body: '{"to": "ada@example.org"}' })).status, 503);
+  });
+
   test("the outbox publishes each committed job once, also if the relay repeats its work", long, () => {
     const queue = `${language}-outbox`;
     const [command, ...options] = programs.outbox(queue, "outbox.db");

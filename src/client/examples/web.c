@@ -1,6 +1,6 @@
 /* A web server that publishes the body of each POST request to the queue "emails". It
  * replies after the queue has confirmed the message, and serves other requests in the
- * meantime. It uses the HTTP server of libevent.
+ * meantime. It uses the HTTP server of libevent. Start worker.c first, which declares the queue.
  *
  *     cc web.c -o web $(pkg-config --cflags --libs holdfast libevent libevent_pthreads)
  *     eval "$(deploy/local-cluster env)" && ./web 8080
@@ -90,8 +90,8 @@ main(int argc, char **argv)
 {
     struct holdfast_error error;
     unsigned long port = argc > 1 ? strtoul(argv[1], NULL, 10) : 8080;
-    if (holdfast_connect(NULL, &client, &error) != 0 ||
-        holdfast_declare_queue(client, "emails", NULL, &error) != 0) {
+    /* The client connects at its first use, so the server also starts during an outage. */
+    if (holdfast_create(NULL, &client, &error) != 0) {
         fprintf(stderr, "web: %s\n", error.reason);
         return 1;
     }

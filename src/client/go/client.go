@@ -47,22 +47,25 @@ type Queue struct{ Destination }
 // A Topic is a handle for a topic, which copies each message to its subscriptions.
 type Topic struct{ Destination }
 
-// Connect returns a client after one of the nodes has accepted the access key. ctx applies only to this call.
-func Connect(ctx context.Context, options Options) (*Client, error) {
-	config, err := newConfig(options)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := config.runCommand(ctx, nil); err != nil {
-		return nil, err
-	}
-	c := &Client{config: config, publishers: map[target]*publisher{}, consumers: map[*consumer]struct{}{}}
+// NewClient returns a client that checks the options, reads the environment and connects at its first use. A web server
+// can therefore start while the cluster is down. Each call returns [ErrInvalid] while the configuration is invalid.
+func NewClient(options Options) *Client {
+	c := &Client{config: newConfig(options), publishers: map[target]*publisher{}, consumers: map[*consumer]struct{}{}}
 	c.closed, c.setClosed = context.WithCancelCause(context.Background())
-	config.onConnectionQuota = func() {
-		config.controls.closeIdle(false)
+	c.config.onConnectionQuota = func() {
+		c.config.controls.closeIdle(false)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.closeIdlePublishers(0)
+	}
+	return c
+}
+
+// Connect returns a client after one of the nodes has accepted the access key. ctx applies only to this call.
+func Connect(ctx context.Context, options Options) (*Client, error) {
+	c := NewClient(options)
+	if _, err := c.config.runCommand(ctx, nil); err != nil {
+		return nil, err
 	}
 	return c, nil
 }
@@ -124,6 +127,9 @@ func (c *Client) closePublishers() error {
 
 // beginPublish returns the target's publisher, which stays open until the matching call of endPublish.
 func (c *Client) beginPublish(to target) (*publisher, error) {
+	if err := c.config.load(); err != nil {
+		return nil, err
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.refusesPublishes {

@@ -82,6 +82,20 @@ func TestErrorsMatchByCodeAndWrapTheirCause(t *testing.T) {
 	wantError(t, err, holdfast.ErrClosed)
 }
 
+func TestAClientReadsTheEnvironmentAtTheFirstUseThatFindsIt(t *testing.T) {
+	_, queue, _ := open(t)
+	ctx, urls := context.Background(), os.Getenv("HOLDFAST_URL")
+	t.Setenv("HOLDFAST_URL", "")
+	must(t, holdfast.NewClient(holdfast.Options{}).Close())
+	client := holdfast.NewClient(holdfast.Options{})
+	_, err := client.Queue(queue.Name()).Publish(ctx, nil, holdfast.PublishOptions{})
+	wantError(t, err, holdfast.ErrInvalid)
+	t.Setenv("HOLDFAST_URL", urls)
+	_, err = client.Queue(queue.Name()).Publish(ctx, nil, holdfast.PublishOptions{})
+	must(t, err)
+	must(t, client.Close())
+}
+
 func TestAPanicIsLoggedWithItsStackAndRetried(t *testing.T) {
 	client, queue, log := open(t)
 	ctx, stop := context.WithCancel(context.Background())

@@ -70,6 +70,9 @@ func (q *Queue) consume(ctx context.Context, handler BatchHandler, options Batch
 	if min(options.Concurrency, options.MaxSize) < 0 || min(options.Timeout, options.MaxWait) < 0 {
 		return errorf(CodeInvalid, "the options of a consumer must not be negative")
 	}
+	if err := q.client.config.load(); err != nil {
+		return err
+	}
 	options.Concurrency = orDefault(options.Concurrency, 1)
 	options.MaxSize = orDefault(options.MaxSize, 10)
 	options.MaxWait = orDefault(options.MaxWait, time.Second)

@@ -44,6 +44,9 @@ func (c *config) runCommand(ctx context.Context, text []byte) (*frame, error) {
 	if len(text) > maxCommandBytes {
 		return nil, errorf(CodeTooLarge, "the request has %d bytes, but the limit is %d", len(text), maxCommandBytes)
 	}
+	if err := c.load(); err != nil {
+		return nil, err
+	}
 	since := time.Now()
 	select {
 	case c.controlSlots <- struct{}{}:
@@ -169,13 +172,9 @@ func (r *controlConnection) loggedIn(conn *connection, reply *frame) {
 	}
 }
 
-// A certificate error during the client's initial login check indicates a wrong configuration, and is permanent. Later
-// certificate errors are retried like an outage.
-func (r *controlConnection) lost(err *Error) {
+func (r *controlConnection) lost(*Error) {
 	r.conn = nil
 	if !r.hasCall {
 		r.stop(errStopped)
-	} else if r.text == nil && err.Code == CodeCertificate {
-		r.stop(err)
 	}
 }

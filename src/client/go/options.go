@@ -9,13 +9,14 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 )
 
 const library = "holdfast-go/0.1.0"
 
-// Options configures [Connect]. A zero field selects the default.
+// Options configures [Connect] and [NewClient]. A zero field selects the default.
 type Options struct {
 	// URLs lists the nodes as wss://HOST:PORT. The default is HOLDFAST_URL, which separates them with commas.
 	URLs []string
@@ -74,22 +75,28 @@ type Tracer interface {
 	StartProcess(ctx context.Context, messages []*Message, isBatch bool) (_ context.Context, end func(err error))
 }
 
-// A config holds the validated options with their defaults. It never changes.
+// A config holds the options with their defaults, and the state that all connections of a client share.
 type config struct {
 	Options
+	tlsSessions *sessionCache
+
+	// load sets these fields, which never change once isLoaded is true.
+	loading       sync.Mutex
+	isLoaded      atomic.Bool
+	urls          []string
 	keyID, secret string
 	roots         *x509.CertPool
-	tlsSessions   *sessionCache
 
 	controls         controlPool
 	controlSlots     chan struct{}             // has one element for each running command
 	controlRepliedAt atomic.Pointer[time.Time] // the time of the last reply on any control connection
 	firstAttempt     atomic.Int64              // selects the address of the last successful command or login
+	hasLoggedIn      atomic.Bool
 
-	onConnectionQuota func() // called without any lock after CodeQuotaConnections, and nil during Connect
+	onConnectionQuota func() // called without any lock after CodeQuotaConnections
 }
 
-func newConfig(options Options) (*config, error) {
+func newConfig(options Options) *config {
 	c := &config{Options: options, tlsSessions: &sessionCache{}, controlSlots: make(chan struct{}, maxControlConnections)}
 	c.firstAttempt.Store(rand.Int63n(1 << 16))
 	host, _ := os.Hostname() // The process id alone is still a useful name.
@@ -99,15 +106,29 @@ func newConfig(options Options) (*config, error) {
 	c.CloseTimeout = orDefault(c.CloseTimeout, 10*time.Second)
 	c.MaxPending = orDefault(c.MaxPending, 1000)
 	c.Heartbeat = orDefault(c.Heartbeat, 2*time.Second)
+	return c
+}
+
+// load checks the options and reads the environment, unless it has succeeded before. It precedes every connection.
+func (c *config) load() error {
+	if c.isLoaded.Load() {
+		return nil
+	}
+	c.loading.Lock()
+	defer c.loading.Unlock()
+	if c.isLoaded.Load() {
+		return nil
+	}
 	if c.MaxPending < 0 || min(c.ConnectTimeout, c.OutageTimeout, c.GracePeriod, c.CloseTimeout, c.Heartbeat) < 0 {
-		return nil, errorf(CodeInvalid, "MaxPending and the durations in Options must not be negative")
+		return errorf(CodeInvalid, "MaxPending and the durations in Options must not be negative")
 	}
 	for _, read := range []func() error{c.readURLs, c.readAccessKey, c.readCA} {
 		if err := read(); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return c, nil
+	c.isLoaded.Store(true)
+	return nil
 }
 
 func (c *config) readURLs() error {
@@ -116,14 +137,14 @@ func (c *config) readURLs() error {
 		return errorf(CodeInvalid,
 			`no address: set Options.URLs or HOLDFAST_URL (for a local cluster: eval "$(deploy/local-cluster env)")`)
 	}
-	c.URLs = nil
+	c.urls = nil
 	for _, address := range strings.Split(list, ",") {
 		origin := strings.TrimSuffix(strings.TrimSpace(address), "/")
 		if parsed, err := url.Parse(origin); err != nil || parsed.Host == "" || origin != "wss://"+parsed.Host {
 			return errorf(CodeInvalid,
 				"%q is not an address of the form wss://HOST:PORT (Client.Queue selects the queue)", address)
 		}
-		c.URLs = append(c.URLs, origin)
+		c.urls = append(c.urls, origin)
 	}
 	return nil
 }
@@ -137,6 +158,7 @@ func (c *config) readAccessKey() error {
 }
 
 func (c *config) readCA() error {
+	c.roots = nil
 	path := orDefault(c.CA, os.Getenv("HOLDFAST_CA"))
 	if path == "" {
 		return nil

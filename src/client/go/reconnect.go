@@ -99,8 +99,8 @@ func (c *config) maintain(ctx context.Context, to target, role role) error {
 	r.attempt = int(c.firstAttempt.Load()) // A dead node must not delay every new connection.
 	for ctx.Err() == nil {
 		r.startOutageTimer()
-		rounds, index := r.attempt/len(c.URLs), r.attempt%len(c.URLs)
-		address, began := c.URLs[index]+to.path(), time.Now()
+		rounds, index := r.attempt/len(c.urls), r.attempt%len(c.urls)
+		address, began := c.urls[index]+to.path(), time.Now()
 		replies, err := r.serve(ctx, address, rounds+index)
 		if ctx.Err() == nil {
 			lastReason = err.Reason
@@ -111,7 +111,7 @@ func (c *config) maintain(ctx context.Context, to target, role role) error {
 		role.Lock()
 		role.lost(err)
 		role.Unlock()
-		if err.Code == CodeQuotaConnections && c.onConnectionQuota != nil {
+		if err.Code == CodeQuotaConnections {
 			c.onConnectionQuota()
 		}
 		if ctx.Err() != nil {
@@ -194,11 +194,13 @@ func (r *reconnector) stopOutageTimer() {
 // isPermanent reports whether a new connection cannot succeed after this error.
 func (r *reconnector) isPermanent(err *Error) bool {
 	switch err.Code {
-	case CodeConnection, CodeCertificate, CodeTooLarge, codeCannotResume, codeClientLimit, CodeQuotaConnections:
+	case CodeConnection, CodeTooLarge, codeCannotResume, codeClientLimit, CodeQuotaConnections:
 		return false
+	case CodeCertificate:
+		return !r.hasLoggedIn.Load() // A certificate that was valid earlier is probably being renewed.
 	case CodeNoSuchQueue:
 		r.missingReports++
-		return r.missingReports >= max(minMissingReports, len(r.URLs))
+		return r.missingReports >= max(minMissingReports, len(r.urls))
 	}
 	return !isTransient(err.Code)
 }
@@ -221,6 +223,7 @@ func (r *reconnector) explain(err *Error) *Error {
 func (r *reconnector) reportLogin(address string) {
 	r.stopOutageTimer()
 	r.missingReports = 0
+	r.hasLoggedIn.Store(true)
 	if r.isOutageLogged {
 		r.log().Info("holdfast: connected", "url", address)
 	}

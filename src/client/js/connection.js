@@ -29,9 +29,7 @@ const isTransient = (code) => (code >= 500 && code <= 505) || [508, 643, 644].in
 /** Returns true if a new connection may succeed after one that ended with this code. */
 const isRetryable = (code) =>
   isTransient(code) ||
-  [CANNOT_RESUME, CLIENT_LIMIT, Code.QUOTA_CONNECTIONS, Code.TOO_LARGE, Code.CERTIFICATE, Code.CONNECTION].includes(
-    code,
-  );
+  [CANNOT_RESUME, CLIENT_LIMIT, Code.QUOTA_CONNECTIONS, Code.TOO_LARGE, Code.CONNECTION].includes(code);
 
 const serverError = (reply) => new HoldfastError(reply.code, reply.reason);
 
@@ -255,6 +253,7 @@ class Reconnector {
       clearTimeout(this.#outageTimer);
       this.#outageTimer = undefined;
       this.#missingReports = 0;
+      this.#config.lastSuccess.hasLoggedIn = true;
       if (this.#isOutageLogged) this.#config.log("info", `${this.#label}: connected to ${url}`);
       this.#isOutageLogged = false;
       if (this.#target) {
@@ -266,6 +265,8 @@ class Reconnector {
   }
 
   #isPermanent({ code }) {
+    // A certificate that was valid earlier is probably being renewed.
+    if (code === Code.CERTIFICATE) return !this.#config.lastSuccess.hasLoggedIn;
     if (code !== Code.NO_SUCH_QUEUE) return !isRetryable(code);
     return ++this.#missingReports >= Math.max(MIN_MISSING_REPORTS, this.#config.urls.length);
   }

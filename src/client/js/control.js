@@ -26,12 +26,9 @@ class ControlConnection {
         if (this.#call.text) this.#send();
         else this.#onReply(reply);
       },
-      lost: (error) => {
+      lost: () => {
         this.#connection = undefined;
         if (!this.#call) this.close();
-        // A certificate error during the client's initial login check indicates a wrong configuration, and is permanent.
-        // Later certificate errors are retried like an outage.
-        else if (!this.#call.text && error.code === Code.CERTIFICATE) this.#reconnector.stop(error);
       },
     });
     this.#reconnector.done.then((error) => {

@@ -11,9 +11,9 @@
  * await jobs.publish({ to: "ada@example.org" });
  * await jobs.consume((message) => console.log(message.json()));
  */
-export function connect(options?: ConnectOptions): Promise<Client>;
+export function connect(options?: ClientOptions): Promise<Client>;
 
-export interface ConnectOptions {
+export interface ClientOptions {
   /** The nodes as `wss://HOST:PORT`, in an array or separated by commas. The default is HOLDFAST_URL. */
   urls?: string | string[];
   /** The access key, as `ID:SECRET` or as an object. The default is HOLDFAST_ACCESS_KEY. */
@@ -61,7 +61,12 @@ export interface ClientEvent {
   error?: HoldfastError;
 }
 
-export interface Client {
+export class Client {
+  /**
+   * Creates a client that reads the environment and connects at its first use, so that a web server can be built and
+   * started without the cluster. That use reports a missing or invalid `urls`, `accessKey` or `ca`.
+   */
+  constructor(options?: ClientOptions);
   /** Returns a handle for an existing queue or subscription, without any network traffic. `T` is its JSON type. */
   queue<T = any>(name: string): Queue<T>;
   /** Returns a handle for an existing topic, without any network traffic. */

@@ -16,10 +16,12 @@ const MAX_IDLE_PUBLISHERS = 256;
 const keyOf = ({ kind, name }) => `${kind}/${name}`; // A queue and a topic can have the same name.
 const closedError = () => new HoldfastError(Code.CLOSED, "the client is closed");
 
+let connectionsOf; // Gives connect() access to the private field of a Client.
+
 async function connect(options = {}) {
-  const config = await readOptions(options);
-  await runCommand(config);
-  return new Client(config);
+  const client = new Client(options);
+  await runCommand(connectionsOf(client).config);
+  return client;
 }
 
 /** The publishers and consumers of a client. */
@@ -28,13 +30,16 @@ class Connections {
   #consumers = new Set();
   #acceptsPublishes = true;
   #closing;
+  #readConfig;
+  #config;
 
-  constructor(config) {
-    const onConnectionQuota = () => {
-      this.#closeIdlePublishers(0);
-      config.controlPool.closeIdle();
-    };
-    this.config = { ...config, onConnectionQuota };
+  constructor(options) {
+    this.#readConfig = readOptions(options);
+  }
+
+  /** The first successful use reads the environment. Throws an error with the code INVALID. */
+  get config() {
+    return (this.#config ??= { ...this.#readConfig(), onConnectionQuota: () => this.#closeIdleConnections() });
   }
 
   checkOpen() {
@@ -52,7 +57,6 @@ class Connections {
   }
 
   publish(target, request, signal) {
-    this.checkAcceptsPublishes();
     const key = keyOf(target);
     if (!this.#publishers.has(key)) {
       this.#closeIdlePublishers(MAX_IDLE_PUBLISHERS - 1);
@@ -63,6 +67,11 @@ class Connections {
 
   ready(target, signal) {
     return this.#publishers.get(keyOf(target))?.ready(signal);
+  }
+
+  #closeIdleConnections() {
+    this.#closeIdlePublishers(0);
+    this.config.controlPool.closeIdle();
   }
 
   /** Closes idle publishers, oldest first, until the client has at most `max` publishers. */
@@ -109,6 +118,7 @@ class Connections {
     for (const consumer of consumers) consumer.stop();
     await Promise.all(consumers.map((consumer) => consumer.drained));
     this.#acceptsPublishes = false;
+    if (!this.#config) return; // The client was never used.
     const errors = await Promise.all([this.#closePublishers(), ...consumers.map((consumer) => consumer.ended)]);
     await this.config.controlPool.closeIdle(Infinity);
     if (errors.some(Boolean)) throw errors.find(Boolean);
@@ -131,8 +141,12 @@ class Connections {
 class Client {
   #connections;
 
-  constructor(config) {
-    this.#connections = new Connections(config);
+  static {
+    connectionsOf = (client) => client.#connections;
+  }
+
+  constructor(options = {}) {
+    this.#connections = new Connections(options);
   }
 
   queue(name) {
@@ -200,6 +214,7 @@ class Destination {
   }
 
   async publishWithResult(body, { signal = undefined, ...options } = {}) {
+    this.#connections.checkAcceptsPublishes();
     const send = (request) => this.#connections.publish(this.#target, request, signal);
     return this.#connections.config.telemetry.send(this.name, encodeMessage(body, options), send);
   }
@@ -303,4 +318,4 @@ function splitSubscription(method, { topic, kinds, prefix, from, policy, policyS
   return { fields, settings };
 }
 
-module.exports = { Code, HoldfastError, Reject, Retry, Snooze, connect };
+module.exports = { Client, Code, HoldfastError, Reject, Retry, Snooze, connect };

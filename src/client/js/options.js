@@ -1,6 +1,6 @@
-// Validates the options of connect(), and fills in the defaults from the environment.
+// Validates the options of a client, and fills in the defaults from the environment.
 "use strict";
-const { readFile } = require("node:fs/promises");
+const { readFileSync } = require("node:fs");
 const { hostname } = require("node:os");
 const { ControlPool } = require("./control.js");
 const { Code, HoldfastError, check, checkNoOthers, checkPositive } = require("./errors.js");
@@ -25,31 +25,32 @@ const DEFAULT_LOGGER = {
   error: (text) => console.error(text),
 };
 
-/** Returns the configuration that all parts of a client share. Throws an error with the code INVALID. */
-async function readOptions(given) {
-  check(typeof given === "object" && !Array.isArray(given), "connect takes an object, such as { urls, accessKey }");
-  const {
-    urls = process.env.HOLDFAST_URL,
-    accessKey = process.env.HOLDFAST_ACCESS_KEY,
-    ca = process.env.HOLDFAST_CA,
-    name = `${hostname()}:${process.pid}`,
-    logger = DEFAULT_LOGGER,
-    listener,
-    telemetry = true,
-    ...numbers
-  } = given;
-  return {
-    ...readNumbers(numbers),
-    urls: readUrls(urls),
-    login: { ...readAccessKey(accessKey), clientname: name, clientlibrary: LIBRARY },
-    tls: new Tls(await readCa(ca)),
+/**
+ * Checks all options except the addresses and credentials, and returns a function that completes the configuration
+ * which all parts of a client share. Both throw errors with the code INVALID.
+ */
+function readOptions(given) {
+  const isObject = typeof given === "object" && given !== null && !Array.isArray(given);
+  check(isObject, "a client takes an object, such as { urls, accessKey }");
+  const { urls, accessKey, ca, name, logger = DEFAULT_LOGGER, listener, telemetry = true, ...others } = given;
+  const numbers = readNumbers(others);
+  return () => ({
+    ...numbers,
+    urls: readUrls(urls ?? process.env.HOLDFAST_URL),
+    login: {
+      ...readAccessKey(accessKey ?? process.env.HOLDFAST_ACCESS_KEY),
+      clientname: name ?? `${hostname()}:${process.pid}`,
+      clientlibrary: LIBRARY,
+    },
+    tls: new Tls(readCa(ca ?? process.env.HOLDFAST_CA)),
     controlPool: new ControlPool(),
-    lastSuccess: { attempt: Math.floor(Math.random() * 2 ** 16) }, // Selects the first address of a new connection.
+    // `attempt` selects the first address of a new connection.
+    lastSuccess: { attempt: Math.floor(Math.random() * 2 ** 16), hasLoggedIn: false },
     telemetry: loadTelemetry(telemetry),
     // The application's callbacks are deferred, so that they can safely throw or call the library.
     log: (level, text) => queueMicrotask(() => logger[level](`holdfast: ${text}`)),
     emit: (event) => listener && queueMicrotask(() => listener(event)),
-  };
+  });
 }
 
 function readNumbers(given) {
@@ -59,7 +60,7 @@ function readNumbers(given) {
     if (value !== 0 || name !== "gracePeriodSecs") checkPositive(name, value);
     delete given[name];
   }
-  checkNoOthers(given, "connect", Object.keys(numbers));
+  checkNoOthers(given, "the client", Object.keys(numbers));
   return numbers;
 }
 
@@ -86,12 +87,14 @@ function readAccessKey(accessKey) {
   return { username: id, password: secret };
 }
 
-async function readCa(ca) {
+function readCa(ca) {
   if (typeof ca !== "string" || ca.includes("-----BEGIN")) return ca;
   if (ca === "") return undefined;
-  return readFile(ca).catch((cause) => {
+  try {
+    return readFileSync(ca);
+  } catch (cause) {
     throw new HoldfastError(Code.INVALID, `cannot read the CA certificate: ${cause.message}`, { cause });
-  });
+  }
 }
 
 module.exports = { readOptions };

@@ -8,6 +8,7 @@
 #include <assert.h>
 #include <pthread.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define THREADS 3
@@ -225,11 +226,30 @@ threads_share_a_client_and_one_stop_ends_all(void)
     assert(count == THREADS * EACH);
 }
 
+static void
+a_client_reads_the_environment_at_the_first_use_that_finds_it(void)
+{
+    const struct holdfast_publication message = {.text = "lazy"};
+    struct holdfast_error error;
+    struct holdfast *lazy;
+    char urls[512];
+    const char *variable = secure_getenv("HOLDFAST_URL");
+    assert(variable != NULL && memccpy(urls, variable, '\0', sizeof urls) != NULL);
+    assert(unsetenv("HOLDFAST_URL") == 0);
+    assert(holdfast_create(NULL, &lazy, NULL) == 0);
+    assert(holdfast_publish(lazy, QUEUE, &message, NULL, &error) == HOLDFAST_INVALID);
+    assert(strstr(error.reason, "HOLDFAST_URL") != NULL);
+    assert(setenv("HOLDFAST_URL", urls, 1) == 0);
+    assert(holdfast_declare_queue(lazy, QUEUE, "max-deliveries=5 dispatch=round-robin", NULL) == 0);
+    assert(holdfast_close(lazy, NULL) == 0);
+}
+
 int
 main(void)
 {
     const struct holdfast_options options = {
         .max_pending = 1, .begin_span = begin_span_cb, .end_span = end_span_cb, .context = &client};
+    a_client_reads_the_environment_at_the_first_use_that_finds_it();
     assert(holdfast_connect(&options, &client, NULL) == 0);
     assert(holdfast_declare_queue(client, QUEUE, " max-deliveries=5  dispatch=round-robin ",
                                   NULL) == 0);

@@ -602,7 +602,8 @@ main(int argc, char **argv)
     stops_client = number("cancel") == 0;
     (void)signal(SIGPIPE, SIG_DFL); /* The library must never raise SIGPIPE. */
     (void)signal(SIGTERM, stop_cb);
-    int code = holdfast_connect(&options, &connected, &error);
+    int code =
+        (number("lazy") != 0 ? holdfast_create : holdfast_connect)(&options, &connected, &error);
     client = connected;
     if (code == 0 && !is_stopped)
         code = strcmp(argv[1], "publish") == 0   ? publish(&error)

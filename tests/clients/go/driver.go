@@ -357,6 +357,13 @@ func consume(ctx context.Context, client *holdfast.Client) (err error) {
 	return err
 }
 
+func newClient(ctx context.Context, options holdfast.Options) (*holdfast.Client, error) {
+	if args["lazy"] != "" {
+		return holdfast.NewClient(options), nil
+	}
+	return holdfast.Connect(ctx, options)
+}
+
 // terminated ends at SIGTERM.
 var terminated context.Context
 
@@ -372,7 +379,7 @@ func main() {
 	var stop func()
 	terminated, stop = signal.NotifyContext(ctx, syscall.SIGTERM)
 	defer stop()
-	client, err := holdfast.Connect(ctx, holdfast.Options{
+	client, err := newClient(ctx, holdfast.Options{
 		URLs:           strings.Split(args["urls"], ","),
 		AccessKey:      args["access-key"],
 		CA:             args["ca"],

@@ -2,9 +2,8 @@
 import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { HoldfastError, Reject, Retry, Snooze, connect } from "holdfast-mq";
+import { Client, HoldfastError, Reject, Retry, Snooze, connect } from "holdfast-mq";
 
-/** @typedef {import("holdfast-mq").Client} Client */
 /** @typedef {import("holdfast-mq").Message} Message */
 
 const [job, ...pairs] = process.argv.slice(2);
@@ -204,7 +203,7 @@ const consume = (client) => Promise.all(names.map((name) => consumeOne(client.qu
 const logAs = (level) => (text) => emit("log", { level, text });
 let client;
 try {
-  client = await connect({
+  const options = {
     urls: args.urls,
     accessKey: args["access-key"],
     ca: args.ca,
@@ -216,7 +215,8 @@ try {
     closeTimeoutSecs: number("close-timeout"),
     heartbeatSecs: number("heartbeat"),
     maxPending: number("max-pending"),
-  });
+  };
+  client = args.lazy ? new Client(options) : await connect(options);
   const finished = { declare, publish, consume, call }[job]?.(client);
   await (args.cancel ? finished : Promise.race([terminated, finished]));
 } catch (error) {

@@ -7,7 +7,7 @@ import { readdirSync } from "node:fs";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
-import { Code, Retry, Snooze, connect } from "holdfast-mq";
+import { Client, Code, Retry, Snooze, connect } from "holdfast-mq";
 import { Tls } from "./node_modules/holdfast-mq/tls.js";
 import { ctl, long, testExamples, until } from "./examples.mjs";
 
@@ -44,7 +44,7 @@ test("mistakes in arguments are reported as INVALID", async (t) => {
   const invalid = (message) => ({ code: Code.INVALID, message });
   await assert.rejects(connect("wss://localhost"), invalid(/takes an object/));
   await assert.rejects(connect({ urls: "wss://localhost/jobs" }), invalid(/client\.queue/));
-  await assert.rejects(connect({ url: "wss://localhost" }), invalid(/unknown option of connect: url/));
+  await assert.rejects(connect({ url: "wss://localhost" }), invalid(/unknown option of the client: url/));
   await assert.rejects(connect({ accessKey: "" }), invalid(/HOLDFAST_ACCESS_KEY/));
   const client = await open(t);
   const queue = client.queue("js-unused");
@@ -72,6 +72,22 @@ test("mistakes in arguments are reported as INVALID", async (t) => {
   assert.equal((await queue.publishMany(["a"]))[0].error.code, Code.INVALID);
   await client.close();
   await assert.rejects(queue.publish("a"), { code: Code.CLOSED });
+});
+
+test("a client reads the environment at the first use that finds it", async (t) => {
+  const { name } = await (await open(t)).declareQueue("js-lazy");
+  const client = new Client();
+  t.after(() => client.close());
+  const { HOLDFAST_URL } = process.env;
+  delete process.env.HOLDFAST_URL;
+  const early = client.queue(name).publish("a");
+  const unused = new Client().close();
+  Object.assign(process.env, { HOLDFAST_URL });
+  await assert.rejects(early, { code: Code.INVALID, message: /HOLDFAST_URL/ });
+  await unused;
+  const late = client.queue(name).publish("a");
+  await client.close();
+  assert.ok(await late);
 });
 
 test("a duration without its unit is an unknown option, and the error has the right name", async (t) => {

@@ -284,7 +284,7 @@ def main() -> None:
     options = numbers("connect-timeout", "outage-timeout", "close-timeout", "heartbeat", "max-pending")
     if "grace" in args:
         options["grace_period"] = int(args["grace"])
-    client = holdfast.connect(
+    client = (holdfast.Client if "lazy" in args else holdfast.connect)(
         args.get("urls"),
         access_key=args.get("access-key"),
         ca=args.get("ca"),

@@ -159,6 +159,13 @@ class Asyncio(Case):
         self.run_with_queue(test)
         self.expect_counters(messages=0)
 
+    def test_entering_a_client_needs_no_cluster(self):
+        async def main():
+            async with holdfast.AsyncClient("wss://localhost:1") as client:
+                client.queue("jobs")
+
+        asyncio.run(main())
+
     def test_another_event_loop_gets_an_error(self):
         async def test(client, queue):
             await queue.publish("a")

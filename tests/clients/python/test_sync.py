@@ -123,13 +123,22 @@ class Threads(Case):
             lambda: self.queue.publish_many({"one": "message"}),
             lambda: self.queue.consume(generator),
             lambda: self.queue.consume(print, concurrency=0),
-            lambda: holdfast.Client("wss://localhost:1/jobs"),
+            lambda: holdfast.connect("wss://localhost:1/jobs"),
+            lambda: holdfast.Client(heartbeat=0),
             lambda: holdfast.Retry(after=-1),
             lambda: holdfast.Retry(30),
         ]:
             with self.assertRaises(holdfast.HoldfastError) as caught:
                 call()
             self.assertEqual(caught.exception.code, holdfast.Code.INVALID)
+
+    def test_the_environment_is_read_at_the_first_use_that_finds_it(self):
+        with mock.patch.dict("os.environ", HOLDFAST_URL="", HOLDFAST_CA="/missing"):
+            holdfast.Client().close()
+            queue = self.enterContext(holdfast.Client(publish_timeout=WAIT_SECS)).queue(self.queue.name)
+            with self.assertRaisesRegex(holdfast.HoldfastError, "HOLDFAST_URL"):
+                queue.publish("a")
+        queue.publish("a")
 
     def test_every_mapping_is_sent_as_json(self):
         received = SimpleQueue()

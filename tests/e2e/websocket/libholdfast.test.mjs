@@ -139,6 +139,7 @@ test("the web example publishes, and the worker example retries, rejects and shu
   const port = await freePort();
   const worker = startExample(t, "worker");
   startExample(t, "web", String(port));
+  await until(() => cluster.ctl(1, "queue", "show", "emails")); // The worker declares the queue.
   for (const body of ["ann@example.org", "flaky@example.org", "throttled@example.org", "nobody"]) {
     const reply = await until(() =>
       fetch(`http://127.0.0.1:${port}/`, { method: "POST", body, headers: { "Idempotency-Key": body } }),

@@ -4,13 +4,13 @@
 //   curl -d '{"to": "ada@example.org"}' http://127.0.0.1:8080/emails
 import { createServer } from "node:http";
 import { json } from "node:stream/consumers";
-import { connect } from "holdfast-mq";
+import { Client } from "holdfast-mq";
 
 const MAX_REQUEST_BYTES = 10000;
 
-// All requests share one client.
-const client = await connect();
-const emails = await client.declareQueue(process.env.QUEUE ?? "emails", { maxDeliveries: 5 });
+// All requests share one client. It connects at its first use, so the server also starts while the cluster is down.
+const client = new Client({ connectTimeoutSecs: 10 });
+let emails;
 
 /** Returns the status and the JSON body of the response. */
 async function handle(request) {
@@ -19,12 +19,9 @@ async function handle(request) {
   const email = isSmall ? Object(await json(request).catch(() => null)) : {};
   if (typeof email.to !== "string") return { status: 400, body: { error: 'expected JSON with the field "to"' } };
   try {
-    const id = await emails.publish(email, {
-      // A caller that repeats its request with the same header does not create a second job.
-      dedupId: request.headers["idempotency-key"],
-      // Without a time limit, the request would wait for the end of an outage.
-      signal: AbortSignal.timeout(10000),
-    });
+    emails ??= await client.declareQueue(process.env.QUEUE ?? "emails", { maxDeliveries: 5 });
+    // A caller that repeats its request with the same header does not create a second job.
+    const id = await emails.publish(email, { dedupId: request.headers["idempotency-key"] });
     return { status: 202, body: { id } };
   } catch (error) {
     console.error(error);

@@ -201,7 +201,8 @@ class AsyncClient:
     """A client for asyncio. It belongs to the event loop and the process that first use it.
 
     urls is a list or a comma-separated string of wss://HOST:PORT addresses. The default is $HOLDFAST_URL. ClientOptions
-    describes the other arguments. The constructor does not connect. `async with` calls connect() and close().
+    describes the other arguments. The client reads the environment and connects at its first use, so a web server can
+    start during an outage. Leaving an `async with` block closes the client.
     """
 
     def __init__(self, urls: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> None:
@@ -214,8 +215,8 @@ class AsyncClient:
         return client
 
     def _initialize(self, options: Options) -> None:
-        self._cluster = Cluster(options)
-        self._cluster.on_connection_quota = self._close_idle_connections
+        self._options = options
+        self._cluster: Cluster | None = None  # None until the first call that needs the cluster
         self._loop: asyncio.AbstractEventLoop | None = None
         self._pid = os.getpid()
         self._publishers: dict[str, Publisher] = {}
@@ -356,7 +357,7 @@ class AsyncClient:
             raise error
 
     async def __aenter__(self) -> Self:
-        await self.connect()
+        self._check_loop()
         return self
 
     async def __aexit__(self, *exception: object) -> None:
@@ -367,7 +368,7 @@ class AsyncClient:
         loop = asyncio.get_running_loop()
         if not self._loop:
             if self._pid != os.getpid():
-                self._initialize(self._cluster.options)
+                self._initialize(self._options)
             self._loop = loop
         elif self._pid != os.getpid():
             raise UsageError(
@@ -383,10 +384,13 @@ class AsyncClient:
     def _open_cluster(self) -> Cluster:
         self._check_loop()
         check(not self._is_closed, "the client is closed", Code.CLOSED)
+        if not self._cluster:
+            self._cluster = Cluster(self._options)
+            self._cluster.on_connection_quota = self._close_idle_connections
         return self._cluster
 
     def _grace_period(self, given: float | None) -> float:
-        return self._cluster.options.grace_period if given is None else to_seconds("grace_period", given)
+        return self._options.grace_period if given is None else to_seconds("grace_period", given)
 
     def _publisher(self, name: str) -> Publisher:
         cluster = self._open_cluster()
@@ -397,6 +401,7 @@ class AsyncClient:
 
     def _close_idle_connections(self) -> None:
         self._close_idle_publishers(0)
+        assert self._cluster
         _control.close_idle(self._cluster)
 
     def _close_idle_publishers(self, limit: int) -> None:
@@ -459,9 +464,10 @@ class AsyncClient:
         # for its handlers.
         now = asyncio.get_running_loop().time()
         start = max((dispatcher.gave_up_at or now for dispatcher in dispatchers), default=now)
-        deadline = start + self._cluster.options.close_timeout
+        deadline = start + self._options.close_timeout
         errors += await asyncio.gather(*(publisher.close(deadline) for publisher in self._publishers.values()))
-        await asyncio.gather(*_control.close_idle(self._cluster, math.inf))
+        if self._cluster:
+            await asyncio.gather(*_control.close_idle(self._cluster, math.inf))
         return next(filter(None, errors), None)
 
 

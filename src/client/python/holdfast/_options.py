@@ -5,6 +5,7 @@ import os
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
+from functools import cache, partial
 from pathlib import Path
 from typing import Any, Literal, TypedDict
 from urllib.parse import urlsplit
@@ -58,12 +59,19 @@ class ClientOptions(TypedDict, total=False):
 
 
 @dataclass(frozen=True)
+class Access:
+    """The validated addresses and credentials of a cluster."""
+
+    urls: tuple[str, ...]
+    key: str = field(repr=False)
+    ca: str | None = field(repr=False)  # the text of the certificates
+
+
+@dataclass(frozen=True)
 class Options:
     """The validated options. They are immutable, so a child process can use those of its parent."""
 
-    urls: tuple[str, ...]
-    access_key: str = field(repr=False)
-    ca: str | None = field(repr=False)  # the text of the certificates
+    access: Callable[[], Access]  # reads the environment at its first successful call, and may raise HoldfastError
     name: str | None = None
     connect_timeout: float = 15
     publish_timeout: float = math.inf
@@ -76,21 +84,25 @@ class Options:
 
 
 def read_options(urls: str | Sequence[str] | None, given: ClientOptions) -> Options:
-    """Combines the arguments with the environment variables. Raises HoldfastError if the result is invalid."""
+    """Checks all options except those of Access. Raises HoldfastError if one is invalid."""
     unknown = given.keys() - ClientOptions.__optional_keys__
     check(not unknown, f"unknown client option: {', '.join(sorted(unknown))}")
-    access_key = (given.get("access_key") or os.environ.get("HOLDFAST_ACCESS_KEY", "")).strip(" \t\r\n")
-    addresses = _parse_urls(urls or os.environ.get("HOLDFAST_URL", ""))
-    check(access_key, "no access key: pass access_key or set HOLDFAST_ACCESS_KEY")
-    check(all(access_key.partition(":")), "the access key must have the form ID:SECRET")
-    ca = _read_ca(given.get("ca") or os.environ.get("HOLDFAST_CA"))
-    values: dict[str, Any] = {**given, "urls": addresses, "access_key": access_key, "ca": ca}
+    values: dict[str, Any] = dict(given)
+    values["access"] = cache(partial(_read_access, urls, values.pop("access_key", None), values.pop("ca", None)))
     options = Options(**values)
     for name in ("connect_timeout", "publish_timeout", "outage_timeout", "max_pending", "heartbeat"):
         check(to_seconds(name, getattr(options, name)) > 0, f"{name} must be positive")
     for name in ("grace_period", "close_timeout"):
         to_seconds(name, getattr(options, name))
     return options
+
+
+def _read_access(urls: str | Sequence[str] | None, key: str | None, ca: str | os.PathLike[str] | None) -> Access:
+    addresses = _parse_urls(urls or os.environ.get("HOLDFAST_URL", ""))
+    key = (key or os.environ.get("HOLDFAST_ACCESS_KEY", "")).strip(" \t\r\n")
+    check(key, "no access key: pass access_key or set HOLDFAST_ACCESS_KEY")
+    check(all(key.partition(":")), "the access key must have the form ID:SECRET")
+    return Access(addresses, key, _read_ca(ca or os.environ.get("HOLDFAST_CA")))
 
 
 def _parse_urls(urls: str | Sequence[str]) -> tuple[str, ...]:

@@ -54,7 +54,9 @@ class Cluster:
 
     def __init__(self, options: Options) -> None:
         self.options = options
-        self.tls = Tls(options.ca)
+        access = options.access()
+        self.urls = access.urls
+        self.tls = Tls(access.ca)
         self.has_connected = False
         # Selects the address at which a new Reconnector starts. Each successful login updates it, so that a dead node
         # delays only one connection.
@@ -65,7 +67,7 @@ class Cluster:
         self.control_replied_at = -math.inf  # time.monotonic() of the last reply on any control connection
         self.idle_controls: list[ControlConnection] = []
         self.keeps_controls_from = -math.inf  # before this time.monotonic(), a control connection is used only once
-        self.key_id, _, secret = options.access_key.partition(":")
+        self.key_id, _, secret = access.key.partition(":")
         self.credentials = {
             "username": self.key_id,
             "password": secret,
@@ -141,18 +143,18 @@ class Reconnector:
             raise await self.done or HoldfastError(Code.CLOSED, "the client is closed")
 
     async def _run(self) -> HoldfastError | None:
-        options, backoff = self._cluster.options, MIN_BACKOFF_SECS
+        options, urls, backoff = self._cluster.options, self._cluster.urls, MIN_BACKOFF_SECS
         prefix = TOPIC_PREFIX if self._kind == "topic" else ""
         path = CONTROL_PATH if self._queue is None else prefix + quote(self._queue, safe="")
         while not self._stopped.done():
             if not self._outage_timer:
                 self._outage_timer = self._loop.call_later(options.outage_timeout, self._on_outage_timeout)
-            rounds, index = divmod(self._attempt, len(options.urls))
+            rounds, index = divmod(self._attempt, len(urls))
             began = self._loop.time()
             # A silent address is left early. The next attempt gets more time, in case the network is just slow.
             may_open_slowly = bool(self._connection and self._connection.has_open_timed_out)
             is_patient = bool(self._connection and self._connection.needs_patient_successor())
-            connection = self._connection = Connection(options.urls[index], path, may_open_slowly, is_patient)
+            connection = self._connection = Connection(urls[index], path, may_open_slowly, is_patient)
             error = self._explain(
                 await connection.run(self._cluster.tls, options.heartbeat, rounds + index, self._log_in)
             )
@@ -181,7 +183,7 @@ class Reconnector:
             return self._cluster.has_connected  # a certificate that was valid earlier is probably being renewed
         if error.code == Code.NO_SUCH_QUEUE and self._queue:
             self._missing_reports += 1
-            if self._missing_reports < max(MIN_MISSING_REPORTS, len(self._cluster.options.urls)):
+            if self._missing_reports < max(MIN_MISSING_REPORTS, len(self._cluster.urls)):
                 return True
             declared_at = self._cluster.declared_at.get(self._queue, -math.inf)
             return time.monotonic() < declared_at + DECLARE_PROPAGATION_SECS

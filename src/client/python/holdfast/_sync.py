@@ -231,8 +231,9 @@ class Client:
     """A synchronous client. All threads of a process can share it, and it keeps working in a forked child process.
 
     urls is a list or a comma-separated string of wss://HOST:PORT addresses. The default is $HOLDFAST_URL. ClientOptions
-    describes the other arguments. The constructor does not connect, so a module can create a client at import time even
-    during an outage. Leaving a `with` block closes the client, and so does the normal exit of the interpreter.
+    describes the other arguments. The client reads the environment and connects at its first use, so a module can
+    create it at import time, even during a build or an outage. Leaving a `with` block closes the client, and so does the
+    normal exit of the interpreter.
     """
 
     def __init__(self, urls: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> None:

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -23,7 +24,18 @@ type email struct {
 	To string `json:"to"`
 }
 
-func enqueue(emails *holdfast.Queue) http.HandlerFunc {
+func enqueue(client *holdfast.Client, queue string) http.HandlerFunc {
+	var isDeclared atomic.Bool
+	// The first request that reaches the cluster declares the queue.
+	publish := func(ctx context.Context, job email, options holdfast.PublishOptions) (string, error) {
+		if !isDeclared.Load() {
+			if _, err := client.DeclareQueue(ctx, queue, holdfast.Settings{"max-deliveries": 5}); err != nil {
+				return "", err
+			}
+			isDeclared.Store(true)
+		}
+		return client.Queue(queue).PublishJSON(ctx, job, options)
+	}
 	return func(w http.ResponseWriter, r *http.Request) {
 		var job email
 		err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 10000)).Decode(&job)
@@ -31,11 +43,8 @@ func enqueue(emails *holdfast.Queue) http.HandlerFunc {
 			http.Error(w, `expected a POST with JSON that has the field "to"`, http.StatusBadRequest)
 			return
 		}
-		// Without a time limit, the request would wait for the end of an outage.
-		ctx, cancel := context.WithTimeout(r.Context(), 10*time.Second)
-		defer cancel()
 		// A caller that repeats its request with the same header does not create a second job.
-		id, err := emails.PublishJSON(ctx, job, holdfast.PublishOptions{DedupID: r.Header.Get("Idempotency-Key")})
+		id, err := publish(r.Context(), job, holdfast.PublishOptions{DedupID: r.Header.Get("Idempotency-Key")})
 		if err != nil {
 			log.Print(err)
 			http.Error(w, "try again later", http.StatusServiceUnavailable)
@@ -50,21 +59,15 @@ func enqueue(emails *holdfast.Queue) http.HandlerFunc {
 func run(queue, address string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	client, err := holdfast.Connect(ctx, holdfast.Options{}) // All requests share one client.
-	if err != nil {
-		return err
-	}
+	// All requests share one client. It connects at its first use, so the server also starts while the cluster is down.
+	client := holdfast.NewClient(holdfast.Options{ConnectTimeout: 10 * time.Second})
 	defer client.Close()
-	emails, err := client.DeclareQueue(ctx, queue, holdfast.Settings{"max-deliveries": 5})
-	if err != nil {
-		return err
-	}
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		return err
 	}
 	log.Printf("listening on %s", listener.Addr())
-	http.Handle("/emails", enqueue(emails))
+	http.Handle("/emails", enqueue(client, queue))
 	server := &http.Server{ReadTimeout: 10 * time.Second}
 	go server.Serve(listener)
 	<-ctx.Done()

@@ -1,0 +1,3 @@
+import { testNextjs } from "../nextjs.mjs";
+
+testNextjs("nextjs-16");
