@@ -87,6 +87,7 @@ copy_options(const struct holdfast_options *o)
     copy.host = copy_text(o->host);
     copy.name = o->name != NULL ? copy_text(o->name) : default_name();
     copy.connect_timeout_ms = or_default(o->connect_timeout_ms, 15000);
+    copy.publish_timeout_ms = or_default(o->publish_timeout_ms, 10000);
     copy.answer_timeout_ms = or_default(o->answer_timeout_ms, 30000);
     copy.grace_ms = or_default(o->grace_ms, 20000);
     copy.close_timeout_ms = or_default(o->close_timeout_ms, 10000);

@@ -76,6 +76,7 @@ struct connection {
     /* The name of the queue. It is NULL for a control connection. It is also NULL if
      * the path of the client's URLs names the queue. */
     const char *queue;
+    struct holdfast_error reason; /* The last failure. */
     pthread_t thread;
     pthread_cond_t changed; /* Application threads wait on this condition. */
 
@@ -105,7 +106,6 @@ struct connection {
     uint64_t sent_at_ms; /* The time at which the last request or ping was queued. */
     /* The time at which the current outage was last logged, or 0. */
     uint64_t outage_logged_ms;
-    struct holdfast_error reason; /* The last failure. */
 };
 
 /* Starts the connection's thread. The caller must first set l->client and

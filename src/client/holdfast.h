@@ -110,6 +110,8 @@ holdfast_end_span_cb(const struct holdfast_span *span, const char *failure, void
 
 struct holdfast;
 
+#define HOLDFAST_NO_TIMEOUT UINT32_MAX /* Removes the time limit of a publish. */
+
 struct holdfast_options {
     /* One or more wss://HOST[:PORT], separated by commas. Default: $HOLDFAST_URL. */
     const char *urls;
@@ -126,6 +128,9 @@ struct holdfast_options {
 
     /* The timeout for connecting and for each declaration. Default: 15 s. */
     uint32_t connect_timeout_ms;
+    /* holdfast_publish() and holdfast_publish_many() fail if no message of their queue is
+     * confirmed for this time. It may be HOLDFAST_NO_TIMEOUT. Default: 10 s. */
+    uint32_t publish_timeout_ms;
     /* Publishing and consuming fail after an outage of this length. Default: never. */
     uint32_t outage_timeout_ms;
     /* The client reconnects if a reply takes longer than this. Default: 30 s. */
@@ -262,7 +267,9 @@ struct holdfast_publication {
     const struct holdfast_attribute *attributes;
     size_t attribute_count;
 
-    uint32_t timeout_ms; /* The publish fails after this time. Default: never. */
+    /* Replaces the client's publish_timeout_ms, and also applies to holdfast_publish_async(),
+     * which has no limit by default. */
+    uint32_t timeout_ms;
 };
 
 /* What a publish with a job id has done. */
@@ -305,7 +312,7 @@ int holdfast_publish(struct holdfast *client,
                      struct holdfast_publish_result *ret_result,
                      struct holdfast_error *error);
 /* Publishes `count` messages in order without waiting between them, and then waits for
- * all outcomes. A failed message does not stop the later ones. ret_outcomes is NULL or
+ * all outcomes. Only a timeout also fails the later messages. ret_outcomes is NULL or
  * has `count` elements. Returns the error of the first message that failed. */
 int holdfast_publish_many(struct holdfast *client,
                           const char *queue,

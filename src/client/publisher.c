@@ -9,6 +9,9 @@
  * `unsent`, which preserves the order. The producer id and the sequence numbers let the
  * server recognize a publish that it has already stored.
  *
+ * The time limit of a publish restarts at every reply, so a message that only waits for its
+ * turn does not time out.
+ *
  * Application threads only append to `unsent`, and the connection's thread makes all
  * other changes. That thread can therefore release the lock for a callback while it
  * iterates over a list.
@@ -40,7 +43,8 @@ struct publish {
     /* In the list `sent`: true if this publish is the last one of its batch or JSON
      * request. */
     bool ends_request;
-    uint64_t deadline_ms;
+    uint64_t submitted_ms;
+    uint32_t timeout_ms; /* It may be HOLDFAST_NO_TIMEOUT. */
     /* NULL if the publish timed out in `sent` and only waits for its reply. */
     holdfast_confirm_cb *confirm_cb;
     void *context;
@@ -54,6 +58,7 @@ struct waiter {
     /* The error of the failed request that has the lowest index. */
     struct holdfast_error error;
     size_t error_index;
+    _Atomic bool has_timed_out; /* The caller reads it without the lock. */
 };
 
 /* One request of a waiter. */
@@ -79,8 +84,9 @@ struct publisher {
     /* The highest sequence number that has received its final reply. The client never
      * resends a publish with this number or a lower one. */
     uint64_t replied_seq;
-    size_t users;     /* The calls that use the publisher while the lock is released. */
-    uint64_t busy_ms; /* The last time at which the publisher was not idle. */
+    uint64_t replied_ms; /* The time of the last reply. */
+    size_t users;        /* The calls that use the publisher while the lock is released. */
+    uint64_t busy_ms;    /* The last time at which the publisher was not idle. */
     /* True if a connection was lost with publishes in flight. The server can still store them
      * until the next login with the same producer id. */
     bool needs_fencing;
@@ -107,6 +113,25 @@ publish_free(struct publish *x)
     mem_free(x);
 }
 
+static uint64_t
+deadline_of(const struct publisher *p, const struct publish *x)
+{
+    if (x->timeout_ms == HOLDFAST_NO_TIMEOUT)
+        return CLIENT_NEVER;
+    return MAX(x->submitted_ms, p->replied_ms) + x->timeout_ms;
+}
+
+/* Fills error for a publish whose time limit has passed. Requires the lock. */
+static int
+fail_overdue(const struct publisher *p, const struct publish *x, struct holdfast_error *error)
+{
+    const struct connection *l = &p->connection;
+    return client_fail(
+        error, HOLDFAST_TIMEOUT, "the publish timed out after %g s, and the message %s: %s",
+        (double)x->timeout_ms / 1000, x->was_sent ? "may have been stored" : "was not sent",
+        l->is_logged_in || l->reason.code == 0 ? "no reply" : l->reason.reason);
+}
+
 /* Stores the outcome of a request. Requires the lock. */
 static void
 set_outcome(const struct awaited *a,
@@ -115,6 +140,8 @@ set_outcome(const struct awaited *a,
 {
     struct waiter *w = a->waiter;
     w->pending--;
+    if (error != NULL && error->code == HOLDFAST_TIMEOUT)
+        w->has_timed_out = true;
     if (a->outcome != NULL)
         *a->outcome = error != NULL ? (struct holdfast_outcome){.error = *error}
                                     : (struct holdfast_outcome){.result = *result};
@@ -152,7 +179,7 @@ report(struct publisher *p,
     x->confirm_cb(result, error, x->context);
     client_lock(p->connection.client);
     x->confirm_cb = NULL;
-    x->deadline_ms = CLIENT_NEVER;
+    x->timeout_ms = HOLDFAST_NO_TIMEOUT;
     p->unreported--;
     connection_announce(&p->connection);
 }
@@ -197,11 +224,13 @@ expire(struct publisher *p, struct list *list, uint64_t now_ms)
 {
     LIST_FOREACH_SAFE (node, list) {
         struct publish *x = publish_of(node);
-        if (now_ms < x->deadline_ms) {
-            p->deadline_ms = MIN(p->deadline_ms, x->deadline_ms);
+        struct holdfast_error error;
+        if (now_ms < deadline_of(p, x)) {
+            p->deadline_ms = MIN(p->deadline_ms, deadline_of(p, x));
             continue;
         }
-        report_unconfirmed(p, x, HOLDFAST_TIMEOUT, "not confirmed in time");
+        (void)fail_overdue(p, x, &error);
+        report(p, x, NULL, &error);
         if (list == &p->unsent)
             forget(p, x);
     }
@@ -367,6 +396,7 @@ handle_frame_cb(struct connection *l, const struct fields *frame)
         .subscribers = (uint32_t)fields_number(frame, "subscribers")};
     if (connection_read_refusal(frame, &error) == 0 && !l->client->options.is_copy)
         return false;
+    publisher_of(l)->replied_ms = now_monotonic_ms();
     while (!finish_oldest(publisher_of(l), &result, &error))
         ; /* Bounded by the entries of a batch. */
     return true;
@@ -379,6 +409,7 @@ handle_batch_cb(struct connection *l, struct client_batch *batch)
     struct holdfast_error error;
     if (batch->kind != CLIENT_BATCH_CONFIRMS)
         return false;
+    publisher_of(l)->replied_ms = now_monotonic_ms();
     for (size_t left = batch->count; left > 0; left--) {
         if (!client_batch_read_confirm(&batch->entries, &result, &error))
             return false;
@@ -599,10 +630,11 @@ has_capacity(const struct publisher *p)
 static int
 append(struct publisher *p, struct publish *x, bool is_durable, struct holdfast_error *error)
 {
-    while (!has_capacity(p) && !p->connection.is_over && !is_in_callback(p->connection.client))
-        if (!connection_await(&p->connection, x->deadline_ms))
-            return client_fail(error, HOLDFAST_TIMEOUT,
-                               "not sent in time: too many publishes are pending");
+    while (!has_capacity(p) && !p->connection.is_over && !is_in_callback(p->connection.client)) {
+        (void)connection_await(&p->connection, deadline_of(p, x));
+        if (now_monotonic_ms() >= deadline_of(p, x))
+            return fail_overdue(p, x, error);
+    }
     if (p->connection.is_over)
         return client_fail(error, HOLDFAST_CLOSED, "the client was closed");
     if (is_durable) {
@@ -613,7 +645,7 @@ append(struct publisher *p, struct publish *x, bool is_durable, struct holdfast_
     p->count++;
     p->unreported++;
     p->size_bytes += x->request.size;
-    p->deadline_ms = MIN(p->deadline_ms, x->deadline_ms);
+    p->deadline_ms = MIN(p->deadline_ms, deadline_of(p, x));
     connection_wake(&p->connection);
     return 0;
 }
@@ -646,10 +678,12 @@ encode(const struct publisher *p,
                       : message_make_entry(&m, &x->request, error);
 }
 
-/* Implements holdfast_publish_async() for a known publisher. error must not be NULL. */
+/* Implements holdfast_publish_async() for a known publisher. timeout_ms applies if the message
+ * has none. error must not be NULL. */
 static int
 submit(struct publisher *p,
        const struct holdfast_publication *message,
+       uint32_t timeout_ms,
        holdfast_confirm_cb *confirm,
        void *context,
        struct holdfast_error *error)
@@ -658,8 +692,8 @@ submit(struct publisher *p,
     struct publish *x = mem_calloc(1, sizeof *x);
     x->confirm_cb = confirm;
     x->context = context;
-    x->deadline_ms =
-        message->timeout_ms != 0 ? now_monotonic_ms() + message->timeout_ms : CLIENT_NEVER;
+    x->timeout_ms = message->timeout_ms != 0 ? message->timeout_ms : timeout_ms;
+    x->submitted_ms = now_monotonic_ms();
     bool is_durable = !client->options.is_copy && message->durability != HOLDFAST_ZERO;
     int code = encode(p, message, x, error);
     client_lock(client);
@@ -688,7 +722,8 @@ holdfast_publish_async(struct holdfast *client,
     int code = get_publisher(client, queue, &p, error);
     if (code != 0)
         return code;
-    code = submit(p, message, confirm, context, error != NULL ? error : &ignored);
+    code =
+        submit(p, message, HOLDFAST_NO_TIMEOUT, confirm, context, error != NULL ? error : &ignored);
     put_publisher(p);
     return code;
 }
@@ -703,6 +738,21 @@ outcome_cb(const struct holdfast_publish_result *result,
     client_lock(client);
     set_outcome(a, result, error);
     client_unlock(client);
+}
+
+/* Submits one message of a waiter, unless an earlier one has timed out. An outage would
+ * otherwise last for one timeout for every max_pending messages. */
+static int
+submit_awaited(struct publisher *p,
+               const struct holdfast_publication *message,
+               struct awaited *a,
+               struct holdfast_error *error)
+{
+    struct holdfast *client = a->waiter->client;
+    if (a->waiter->has_timed_out)
+        return client_fail(error, HOLDFAST_TIMEOUT,
+                           "the message was not sent, because an earlier one timed out");
+    return submit(p, message, client->options.publish_timeout_ms, outcome_cb, a, error);
 }
 
 /* Waits for all outcomes, and returns the first error. p may be NULL if w->pending is
@@ -733,7 +783,7 @@ holdfast_publish_many(struct holdfast *client,
         check_may_wait(client, &failure) == 0 && get_publisher(client, queue, &p, &failure) == 0;
     for (size_t i = 0; i < count; i++) {
         requests[i] = (struct awaited){&w, i, ret_outcomes != NULL ? &ret_outcomes[i] : NULL};
-        if (!is_usable || submit(p, &messages[i], outcome_cb, &requests[i], &failure) != 0)
+        if (!is_usable || submit_awaited(p, &messages[i], &requests[i], &failure) != 0)
             outcome_cb(NULL, &failure, &requests[i]);
     }
     int code = await_outcomes(p, &w, error);

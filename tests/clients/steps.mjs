@@ -11,7 +11,7 @@ import { sleep, until } from "../e2e/lib/harness.mjs";
 
 const WAIT_MS = 90000;
 // The libraries' default timeouts are too short for a busy machine.
-const TIMEOUTS = { "connect-timeout": 80, "close-timeout": 80, grace: 80 };
+const TIMEOUTS = { "connect-timeout": 80, "publish-timeout": 600, "close-timeout": 80, grace: 80 };
 const eventually = (condition) => until(condition, WAIT_MS);
 
 /** Returns true if the event matches the pattern. README.md describes the special values. */
@@ -430,7 +430,8 @@ export class ScenarioRun {
       "access-key": variables.HOLDFAST_ACCESS_KEY,
     };
     const options = { ...(environment ? {} : connection), queue: this.queueName, ...this.#timeouts, ...given };
-    const [program, ...args] = [...this.language.driver, job, ...Object.entries(options).map((pair) => pair.join("="))];
+    const pairs = Object.entries(options).filter(([, value]) => value !== null);
+    const [program, ...args] = [...this.language.driver, job, ...pairs.map((pair) => pair.join("="))];
     const env = { ...process.env, ...(environment ? variables : {}) };
     const child = spawn(program, args, { cwd: cluster.dir, env, stdio: ["ignore", "pipe", "pipe"] });
     const driver = (this.#drivers[source] = { child, events: [], stderr: "" });

@@ -28,7 +28,13 @@ async function websocket({ cluster, node, key }) {
   }
   const { connect } = await import(join(library, "index.js"));
   const logger = { info() {}, warn() {}, error() {} };
-  const client = await connect({ urls: node.url, accessKey: key, ca: cluster.ca, logger });
+  const client = await connect({
+    urls: node.url,
+    accessKey: key,
+    ca: cluster.ca,
+    logger,
+    publishTimeoutSecs: Infinity,
+  });
   return {
     publish: (target, body, delaySecs) =>
       client[target === TOPIC ? "topic" : "queue"](target).publish(body, { delaySecs }),

@@ -14,6 +14,7 @@ package holdfast
 
 import (
 	"context"
+	"math"
 	"sync"
 	"time"
 )
@@ -153,6 +154,19 @@ func (c *Client) endPublish(p *publisher) {
 		p.idleTimer.Reset(idleHeartbeats * c.config.Heartbeat)
 	}
 	c.publishing.Done()
+}
+
+// silenceOf returns the time since the last reply to a publish to the target, or the longest duration if there was none.
+func (c *Client) silenceOf(to target) time.Duration {
+	c.mu.Lock()
+	p := c.publishers[to]
+	c.mu.Unlock()
+	if p == nil {
+		return math.MaxInt64
+	}
+	p.Lock()
+	defer p.Unlock()
+	return time.Since(p.repliedAt)
 }
 
 // closeIdlePublishers closes idle publishers until the client has at most limit publishers. It requires the lock.

@@ -39,7 +39,7 @@ func open(t *testing.T) (*holdfast.Client, *holdfast.Queue, *bytes.Buffer) {
 	ctx, log := context.Background(), &bytes.Buffer{}
 	client, err := holdfast.Connect(ctx, holdfast.Options{
 		Logger:         slog.New(slog.NewTextHandler(log, nil)),
-		ConnectTimeout: time.Minute, GracePeriod: time.Minute, CloseTimeout: time.Minute,
+		ConnectTimeout: time.Minute, PublishTimeout: time.Minute, GracePeriod: time.Minute, CloseTimeout: time.Minute,
 	})
 	must(t, err)
 	t.Cleanup(func() { must(t, client.Close()) })
@@ -87,7 +87,7 @@ func TestAClientReadsTheEnvironmentAtTheFirstUseThatFindsIt(t *testing.T) {
 	ctx, urls := context.Background(), os.Getenv("HOLDFAST_URL")
 	t.Setenv("HOLDFAST_URL", "")
 	must(t, holdfast.NewClient(holdfast.Options{}).Close())
-	client := holdfast.NewClient(holdfast.Options{})
+	client := holdfast.NewClient(holdfast.Options{PublishTimeout: time.Minute})
 	_, err := client.Queue(queue.Name()).Publish(ctx, nil, holdfast.PublishOptions{})
 	wantError(t, err, holdfast.ErrInvalid)
 	t.Setenv("HOLDFAST_URL", urls)

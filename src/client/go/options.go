@@ -34,6 +34,9 @@ type Options struct {
 	Tracer Tracer
 	// ConnectTimeout is the time limit for Connect and for each declaration. The default is 15 seconds.
 	ConnectTimeout time.Duration
+	// PublishTimeout limits Publish, PublishJSON and PublishMany if their context has no deadline. They fail if no
+	// message of their destination is confirmed for this time. The default is 10 seconds. A negative value means no limit.
+	PublishTimeout time.Duration
 	// OutageTimeout is how long publishers and consumers try to reconnect before they fail. The default is no limit.
 	OutageTimeout time.Duration
 	// GracePeriod is how long a shutdown waits for running handlers before it cancels them. The default is 20 seconds.
@@ -102,6 +105,7 @@ func newConfig(options Options) *config {
 	host, _ := os.Hostname() // The process id alone is still a useful name.
 	c.Name = orDefault(c.Name, fmt.Sprintf("%s:%d", host, os.Getpid()))
 	c.ConnectTimeout = orDefault(c.ConnectTimeout, 15*time.Second)
+	c.PublishTimeout = orDefault(c.PublishTimeout, 10*time.Second)
 	c.GracePeriod = orDefault(c.GracePeriod, 20*time.Second)
 	c.CloseTimeout = orDefault(c.CloseTimeout, 10*time.Second)
 	c.MaxPending = orDefault(c.MaxPending, 1000)
@@ -120,7 +124,7 @@ func (c *config) load() error {
 		return nil
 	}
 	if c.MaxPending < 0 || min(c.ConnectTimeout, c.OutageTimeout, c.GracePeriod, c.CloseTimeout, c.Heartbeat) < 0 {
-		return errorf(CodeInvalid, "MaxPending and the durations in Options must not be negative")
+		return errorf(CodeInvalid, "MaxPending and the durations in Options, except PublishTimeout, must not be negative")
 	}
 	for _, read := range []func() error{c.readURLs, c.readAccessKey, c.readCA} {
 		if err := read(); err != nil {

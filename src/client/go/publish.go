@@ -3,6 +3,7 @@ package holdfast
 import (
 	"context"
 	"encoding/base64"
+	"fmt"
 	"maps"
 	"time"
 	"unicode/utf8"
@@ -76,11 +77,34 @@ type Destination struct {
 // Name returns the name of the queue or topic.
 func (d Destination) Name() string { return d.target.name }
 
-// Publish returns the message id when the cluster has confirmed the message. During an outage, it waits until ctx ends
-// or [Options.OutageTimeout] passes. It then returns [ErrTimeout], and the message may or may not be stored.
+// Publish returns the message id when the cluster has confirmed the message. During an outage, it returns [ErrTimeout]
+// at the deadline of ctx, or else after [Options.PublishTimeout]. The error says whether the message may be stored.
 func (d Destination) Publish(ctx context.Context, body []byte, options PublishOptions) (string, error) {
+	ctx, release := d.limit(ctx)
+	defer release()
 	result := <-d.PublishAsync(ctx, body, options)
 	return result.ID, result.Err
+}
+
+// limit returns a context that ends when the destination has had no reply for PublishTimeout, so that a message which
+// only waits for its turn does not time out. Call release when the publishes have their results.
+func (d Destination) limit(ctx context.Context) (_ context.Context, release func()) {
+	timeout := d.client.config.PublishTimeout
+	if _, hasDeadline := ctx.Deadline(); hasDeadline || timeout < 0 {
+		return ctx, func() {}
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	timer := time.AfterFunc(timeout, func() {
+		for left := timeout - d.client.silenceOf(d.target); left > 0 && ctx.Err() == nil; {
+			sleep(ctx, left)
+			left = timeout - d.client.silenceOf(d.target)
+		}
+		cancel(fmt.Errorf("no confirmation for %s (%w)", timeout, context.DeadlineExceeded))
+	})
+	return ctx, func() {
+		timer.Stop()
+		cancel(nil)
+	}
 }
 
 // PublishJSON publishes the JSON encoding of value, with the attribute content-type set to application/json.
@@ -105,8 +129,10 @@ func JSON(value any, options PublishOptions) (Outgoing, error) {
 }
 
 // PublishMany publishes the messages in order, without waiting for each confirmation. It always returns one result for
-// each message. The error is the first error in the results.
+// each message. The error is the first error in the results. After a timeout, the remaining messages fail too.
 func (d Destination) PublishMany(ctx context.Context, messages []Outgoing) (results []Result, err error) {
+	ctx, release := d.limit(ctx)
+	defer release()
 	pending := make([]<-chan Result, len(messages))
 	for i, message := range messages {
 		pending[i] = d.PublishAsync(ctx, message.Body, message.Options)
@@ -121,6 +147,7 @@ func (d Destination) PublishMany(ctx context.Context, messages []Outgoing) (resu
 
 // PublishAsync starts a publish and returns a channel that receives its result. It blocks only while
 // [Options.MaxPending] messages are unconfirmed. The caller may reuse body as soon as the call returns.
+// [Options.PublishTimeout] does not apply.
 func (d Destination) PublishAsync(ctx context.Context, body []byte, options PublishOptions) <-chan Result {
 	results := make(chan Result, 1)
 	endSpan := d.startSend(ctx, &options)

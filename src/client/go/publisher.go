@@ -12,6 +12,8 @@ import (
 // maxInFlight is the number of publishes per producer for which the server can recognize a retry.
 const maxInFlight = 4096
 
+const mayBeStored = "the message may or may not be stored"
+
 // A publish is a message that waits to be sent or confirmed.
 type publish struct {
 	entry     []byte // from encodeEntry
@@ -42,14 +44,16 @@ type publisher struct {
 	idleTimer *time.Timer
 
 	sync.Mutex
-	pending    list.List
-	nextUnsent *list.Element // The earlier elements of pending have been sent on the current connection.
-	conn       *connection   // set while the publisher is logged in
-	inFlight   atomic.Int32  // the number of messages since the last login that have no reply
-	isRunning  bool          // true from the first publish until a permanent error
-	producerID string
-	lastSeq    uint64
-	repliedSeq uint64 // No publish up to this sequence number is sent again.
+	pending     list.List
+	nextUnsent  *list.Element // The earlier elements of pending have been sent on the current connection.
+	conn        *connection   // set while the publisher is logged in
+	inFlight    atomic.Int32  // the number of messages since the last login that have no reply
+	isRunning   bool          // true from the first publish until a permanent error
+	producerID  string
+	lastSeq     uint64
+	repliedSeq  uint64 // No publish up to this sequence number is sent again.
+	repliedAt   time.Time
+	lastFailure atomic.Pointer[Error] // the end of the last connection, or nil since the login
 }
 
 func newPublisher(client *Client, to target) *publisher {
@@ -76,9 +80,7 @@ func (p *publisher) onIdleTimeout() {
 
 // add waits for a free slot, and then queues the message. The message's report function is called exactly once.
 func (p *publisher) add(ctx context.Context, message *publish) {
-	cancelled := func() Result {
-		return Result{Err: errorf(CodeTimeout, "the publish was cancelled: %w", context.Cause(ctx))}
-	}
+	cancelled := func() Result { return Result{Err: p.cancellation(ctx, message)} }
 	if ctx.Err() != nil {
 		message.report(cancelled())
 		return
@@ -111,6 +113,18 @@ func (p *publisher) add(ctx context.Context, message *publish) {
 	p.sendSoon()
 }
 
+// cancellation returns the error for a message whose context has ended. It requires the lock if the message is pending.
+func (p *publisher) cancellation(ctx context.Context, message *publish) error {
+	outcome, detail := "the message was not sent", ""
+	if message.wasSent {
+		outcome = mayBeStored
+	}
+	if failure := p.lastFailure.Load(); failure != nil {
+		detail = ": " + failure.Reason
+	}
+	return errorf(CodeTimeout, "the publish to the %s has ended, and %s: %w%s", p.target, outcome, context.Cause(ctx), detail)
+}
+
 func (p *publisher) start() {
 	if !p.isRunning {
 		p.isRunning = true
@@ -129,7 +143,11 @@ func (p *publisher) run() {
 		p.inFlight.Store(0)
 	}
 	for _, message := range p.messages() {
-		p.finish(message, Result{Err: err})
+		if failure, ok := err.(*Error); ok && message.wasSent {
+			p.finish(message, Result{Err: &Error{failure.Code, failure.Reason + "; " + mayBeStored, failure.cause}})
+		} else {
+			p.finish(message, Result{Err: err})
+		}
 	}
 }
 
@@ -148,10 +166,12 @@ func (p *publisher) loggedIn(conn *connection, reply *frame) {
 	}
 	p.producerID, p.conn, conn.beforeWrite = reply.ProducerID, conn, p.send
 	p.inFlight.Store(0)
+	p.lastFailure.Store(nil)
 	p.sendSoon()
 }
 
-func (p *publisher) lost(*Error) {
+func (p *publisher) lost(err *Error) {
+	p.lastFailure.Store(err)
 	p.conn, p.nextUnsent = nil, p.pending.Front()
 }
 
@@ -188,7 +208,7 @@ func (p *publisher) takeBatch() (messages []*publish, size int) {
 }
 
 func (p *publisher) onOutcome(message *publish, o outcome) {
-	p.repliedSeq = message.seq
+	p.repliedSeq, p.repliedAt = message.seq, time.Now()
 	p.inFlight.Add(-1)
 	switch {
 	case o.err == nil:

@@ -30,6 +30,11 @@ export interface ClientOptions {
   telemetry?: boolean;
   /** The time limit for connect() and for each declaration. The default is 15. */
   connectTimeoutSecs?: number;
+  /**
+   * A publish fails with Code.TIMEOUT if no message of its queue or topic is confirmed for this time. The default is 10,
+   * and Infinity removes the limit.
+   */
+  publishTimeoutSecs?: number;
   /** How long publishers and consumers try to reconnect before they fail. The default is no limit. */
   outageTimeoutSecs?: number;
   /** How long a shutdown waits for running handlers before it cancels them. The default is 20. */
@@ -149,17 +154,17 @@ export interface Topic<T = any> {
   readonly name: string;
   /**
    * Resolves with the message id when the cluster has confirmed the message. Messages are stored once and in call
-   * order. During an outage, the call waits unless `signal` or `outageTimeoutSecs` ends it.
+   * order. During an outage, the call fails after `timeoutSecs`, and the error says whether the message may be stored.
    */
   publish(body: Body<T>, options?: PublishOptions): Promise<string>;
   /** Works like publish(), and also reports whether the message was a duplicate, and the effect of a job id. */
   publishWithResult(body: Body<T>, options?: PublishOptions): Promise<Confirm>;
   /**
    * Publishes the messages in order, without waiting for each confirmation. Resolves with one result for each message,
-   * so check each for an `error`. `options` has the defaults for all messages.
+   * so check each for an `error`. `options` has the defaults for all messages. After a timeout, the rest fail too.
    */
   publishMany(
-    messages: Iterable<{ body: Body<T> } & PublishOptions>,
+    messages: Iterable<{ body: Body<T> } & Omit<PublishOptions, "timeoutSecs">>,
     options?: PublishOptions,
   ): Promise<PublishResult[]>;
   /**
@@ -237,6 +242,8 @@ export interface PublishOptions {
   subject?: string;
   /** Encodes even a string body as JSON. */
   json?: boolean;
+  /** Replaces the client's `publishTimeoutSecs` for this call. */
+  timeoutSecs?: number;
   /** Aborts the publish with Code.TIMEOUT. The message is not resent, but it may already be stored. */
   signal?: AbortSignal;
 }
@@ -376,7 +383,7 @@ export interface Message<T = any> {
   publishOnAck<U>(
     destination: Topic<U>,
     body: Body<U>,
-    options?: Omit<PublishOptions, "signal" | "jobId" | "replace">,
+    options?: Omit<PublishOptions, "signal" | "timeoutSecs" | "jobId" | "replace">,
   ): void;
   /** Acknowledges the message. Like retry() and reject(), returns false if it is already settled or revoked. */
   ack(): boolean;

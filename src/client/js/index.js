@@ -8,7 +8,7 @@ const { Code, HoldfastError, Reject, Retry, Snooze, check } = require("./errors.
 const jobs = require("./jobs.js");
 const { addresses, encodeMessage } = require("./message.js");
 const { readOptions } = require("./options.js");
-const { Publisher } = require("./publisher.js");
+const { Publisher, TimeLimit } = require("./publisher.js");
 
 // With this many publishers, a new one replaces an idle one.
 const MAX_IDLE_PUBLISHERS = 256;
@@ -56,17 +56,18 @@ class Connections {
     return (command) => runCommand(this.config, { ...command, [kind]: name });
   }
 
-  publish(target, request, signal) {
+  publish(target, request, signal, limit) {
+    this.checkAcceptsPublishes();
     const key = keyOf(target);
     if (!this.#publishers.has(key)) {
       this.#closeIdlePublishers(MAX_IDLE_PUBLISHERS - 1);
       this.#publishers.set(key, new Publisher(this.config, target, () => this.#closeIfIdle(key)));
     }
-    return this.#publishers.get(key).publish(request, signal);
+    return this.#publishers.get(key).publish(request, signal, limit);
   }
 
-  ready(target, signal) {
-    return this.#publishers.get(keyOf(target))?.ready(signal);
+  ready(target, signal, limit) {
+    return this.#publishers.get(keyOf(target))?.ready(signal, limit);
   }
 
   #closeIdleConnections() {
@@ -213,18 +214,16 @@ class Destination {
     return (await this.publishWithResult(body, options)).id;
   }
 
-  async publishWithResult(body, { signal = undefined, ...options } = {}) {
-    this.#connections.checkAcceptsPublishes();
-    const send = (request) => this.#connections.publish(this.#target, request, signal);
-    return this.#connections.config.telemetry.send(this.name, encodeMessage(body, options), send);
+  async publishWithResult(body, { timeoutSecs = undefined, ...options } = {}) {
+    return this.#publish(body, options, this.#limitOf(timeoutSecs));
   }
 
-  async publishMany(messages, options = {}) {
-    this.#connections.checkAcceptsPublishes();
+  async publishMany(messages, { timeoutSecs = undefined, ...options } = {}) {
+    const limit = this.#limitOf(timeoutSecs);
     const results = [];
     for (const message of messages) {
-      await this.#connections.ready(this.#target, message?.signal ?? options.signal);
-      results.push(this.#publishOneOfMany(message, options));
+      await this.#connections.ready(this.#target, message?.signal ?? options.signal, limit);
+      results.push(this.#publishOneOfMany(message, options, limit));
     }
     return Promise.all(results);
   }
@@ -258,11 +257,22 @@ class Destination {
     return this.#connections.commandsFor(this.#target);
   }
 
-  async #publishOneOfMany(message, common) {
+  #limitOf(timeoutSecs) {
+    this.#connections.checkAcceptsPublishes();
+    return new TimeLimit(timeoutSecs ?? this.#connections.config.publishTimeoutSecs);
+  }
+
+  #publish(body, { signal = undefined, ...options }, limit) {
+    const request = encodeMessage(body, options, ["timeoutSecs"]);
+    const send = (traced) => this.#connections.publish(this.#target, traced, signal, limit);
+    return this.#connections.config.telemetry.send(this.name, request, send);
+  }
+
+  async #publishOneOfMany(message, common, limit) {
     try {
       check(message?.body !== undefined, "each message of publishMany must have the form { body, ...options }");
       const { body, ...options } = message;
-      return await this.publishWithResult(body, { ...common, ...options });
+      return await this.#publish(body, { ...common, ...options }, limit);
     } catch (error) {
       return { error };
     }

@@ -6,12 +6,15 @@ const BINARY = 2;
 const MAX_BODY_BYTES = 1024 * 1024;
 const MAX_REASON_BYTES = 256;
 
-/** Returns the publish request for a body and the options of publish(). Its body is a string or a Uint8Array. */
-function encodeMessage(body, options) {
+/**
+ * Returns the publish request for a body and the options of a message. Its body is a string or a Uint8Array.
+ * `otherDurations` names the options that the caller has removed, for the error about an unknown option.
+ */
+function encodeMessage(body, options, otherDurations = []) {
   const { key, attributes, delaySecs, ttlSecs, durability, priority, dedupId, kind, subject, json, ...others } =
     options;
   const { deliverAt, jobId, replace, ...unknown } = others;
-  checkNoOthers(unknown, "publish", ["delaySecs", "ttlSecs"]);
+  checkNoOthers(unknown, "publish", ["delaySecs", "ttlSecs", ...otherDurations]);
   const isJson = json || !(typeof body === "string" || body instanceof Uint8Array);
   const content = isJson ? toJson(body) : body;
   const size = Buffer.byteLength(content);

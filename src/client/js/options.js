@@ -11,6 +11,7 @@ const LIBRARY = "holdfast-javascript/0.1.0";
 
 const NUMBER_DEFAULTS = {
   connectTimeoutSecs: 15,
+  publishTimeoutSecs: 10,
   outageTimeoutSecs: Infinity,
   gracePeriodSecs: 20,
   closeTimeoutSecs: 10,

@@ -3,27 +3,46 @@
 // message that it has already stored.
 //
 // The messages that the application publishes in one iteration of the event loop share a batch. No timer delays them.
+//
+// The time limit of a call restarts at every reply, so a message that only waits for its turn does not time out. The
+// limits use their own clock, which skips the time in which the event loop was blocked and could not read a reply.
 "use strict";
 const { MAX_BATCH_BYTES, MAX_BATCH_ENTRIES, encodePublish, encodePublishes } = require("./batch.js");
 const { Reconnector, after, serverError } = require("./connection.js");
-const { Code, HoldfastError } = require("./errors.js");
+const { Code, HoldfastError, checkPositive } = require("./errors.js");
 
 // The number of publishes per producer for which the server can recognize a retry.
 const MAX_IN_FLIGHT = 4096;
 const IDLE_HEARTBEATS = 15;
 const OUTCOME_FORGOTTEN = 219;
+const CLOCK_TICK_SECS = 0.1;
+const MAX_TICK_SECS = 0.5; // A longer interval between two ticks counts only this much.
 
 const uncertain = () =>
   new HoldfastError(Code.UNCERTAIN, "the message may or may not be stored: the server can no longer check a retry");
 
-const cancelled = ({ reason }) =>
-  new HoldfastError(Code.TIMEOUT, `the publish was cancelled: ${reason}`, { cause: reason });
+const outcomeOf = (wasSent) => (wasSent ? "the message may or may not be stored" : "the message was not sent");
+
+const cancelled = ({ reason }, wasSent) =>
+  new HoldfastError(Code.TIMEOUT, `the publish was cancelled, and ${outcomeOf(wasSent)}: ${reason}`, { cause: reason });
+
+/** The time limit of one call. The messages of publishMany() share it, so they all fail once it has passed. */
+class TimeLimit {
+  startedAt; // By the publisher's clock.
+  hasPassed = false;
+
+  constructor(secs) {
+    checkPositive("timeoutSecs", secs);
+    this.secs = secs;
+  }
+}
 
 /** A message that waits to be sent or confirmed. */
 class Entry {
   wasSent = false;
 
-  constructor(request, seq) {
+  constructor(request, seq, limit) {
+    this.limit = limit;
     this.seq = seq;
     this.isDurable = request.durability !== 0;
     this.bytes = encodePublish(request, this.isDurable ? seq : 0);
@@ -44,11 +63,15 @@ class Publisher {
   #inFlight = 0; // The messages since the last login that have no reply. Unlike #sent, it includes the cancelled ones.
   #addedBytes = 0; // The size of the messages that were published since the last call of #send().
   #isSendScheduled = false;
-  #readyWaiters = new Set();
+  #readyWaiters = new Map(); // Maps the function that ends a wait to its optional TimeLimit.
   #producerId = "";
   #lastSeq = 0;
   #repliedSeq = 0; // No publish up to this sequence number is sent again.
   #idleTimer;
+  #clock = 0; // In seconds. It advances only while #tickTimer is set.
+  #repliedAt = 0; // By #clock.
+  #tickTimer;
+  #shortestLimitSecs = Infinity; // No current limit is shorter.
 
   /** onIdleTimeout is called every IDLE_HEARTBEATS intervals, counted from when the publisher last became idle. */
   constructor(config, target, onIdleTimeout) {
@@ -67,23 +90,26 @@ class Publisher {
   }
 
   /** Sends a request from encodeMessage(), and returns a promise for its confirm. Throws if it is invalid. */
-  publish(request, signal) {
-    if (signal?.aborted) throw cancelled(signal);
-    const entry = new Entry(request, ++this.#lastSeq);
+  publish(request, signal, limit) {
+    if (signal?.aborted) throw cancelled(signal, false);
+    if (limit.hasPassed) throw this.#timedOut(limit, false);
+    const entry = new Entry(request, ++this.#lastSeq, limit);
+    this.#watch(limit);
     this.#unsent.add(entry);
     if (!this.#reconnector) this.#start();
     this.#addedBytes += entry.bytes.length;
     if (this.#addedBytes >= MAX_BATCH_BYTES) this.#send();
     else this.#sendSoon();
     if (!signal) return entry.result;
-    const cancel = () => this.#finish(entry, cancelled(signal));
+    const cancel = () => this.#finish(entry, cancelled(signal, entry.wasSent));
     signal.addEventListener("abort", cancel);
     return entry.result.finally(() => signal.removeEventListener("abort", cancel));
   }
 
-  /** Resolves when fewer than maxPending messages are unconfirmed, or when the optional signal fires. */
-  async ready(signal) {
-    if (!this.#isFull() || signal?.aborted) return;
+  /** Resolves when fewer than maxPending messages are unconfirmed, or when the optional signal or limit ends the wait. */
+  async ready(signal, limit) {
+    if (!this.#isFull() || signal?.aborted || limit?.hasPassed) return;
+    if (limit) this.#watch(limit);
     await new Promise((resolve) => {
       const wake = () => {
         this.#readyWaiters.delete(wake);
@@ -91,7 +117,7 @@ class Publisher {
         resolve();
       };
       signal?.addEventListener("abort", wake);
-      this.#readyWaiters.add(wake);
+      this.#readyWaiters.set(wake, limit);
     });
   }
 
@@ -104,6 +130,7 @@ class Publisher {
   async stop() {
     clearTimeout(this.#idleTimer);
     this.#idleTimer = undefined;
+    clearTimeout(this.#tickTimer);
     this.#reconnector?.stop(new HoldfastError(Code.CLOSED, "the client was closed before the message was confirmed"));
     await this.#reconnector?.done;
   }
@@ -130,6 +157,41 @@ class Publisher {
     this.#sent.clear();
   }
 
+  // --- Time limits ---
+
+  #watch(limit) {
+    if (limit.secs === Infinity) return;
+    limit.startedAt ??= this.#clock + (this.#tickTimer ? CLOCK_TICK_SECS : 0); // The current tick has begun earlier.
+    this.#shortestLimitSecs = Math.min(this.#shortestLimitSecs, limit.secs);
+    if (!this.#tickTimer) this.#scheduleTick();
+  }
+
+  #scheduleTick() {
+    const scheduledAt = performance.now();
+    this.#tickTimer = after(CLOCK_TICK_SECS, () => {
+      this.#clock += Math.min((performance.now() - scheduledAt) / 1000, MAX_TICK_SECS);
+      if (this.#clock >= this.#repliedAt + this.#shortestLimitSecs) this.#expire();
+      if (this.#sent.size + this.#unsent.size > 0) return this.#scheduleTick();
+      this.#tickTimer = undefined;
+      this.#shortestLimitSecs = Infinity;
+    }).unref();
+  }
+
+  #expire() {
+    const hasPassed = (limit) =>
+      limit && (limit.hasPassed ||= this.#clock >= Math.max(limit.startedAt, this.#repliedAt) + limit.secs);
+    for (const [wake, limit] of this.#readyWaiters) if (hasPassed(limit)) wake();
+    for (const entry of this.#pending()) {
+      if (hasPassed(entry.limit)) this.#finish(entry, this.#timedOut(entry.limit, entry.wasSent));
+    }
+  }
+
+  #timedOut({ secs }, wasSent) {
+    const cause = this.#connection ? undefined : this.#reconnector?.lastError;
+    const what = `the publish to "${this.#target.name}" timed out after ${secs} s, and ${outcomeOf(wasSent)}`;
+    return new HoldfastError(Code.TIMEOUT, `${what}: ${cause?.reason ?? "no reply"}`, { cause });
+  }
+
   // --- Helpers ---
 
   #pending() {
@@ -150,7 +212,8 @@ class Publisher {
     const error = await this.#reconnector.done;
     this.#reconnector = undefined; // The next publish reconnects.
     if (error.code !== Code.TIMEOUT) this.#inFlight = 0;
-    for (const entry of this.#pending()) this.#finish(entry, error);
+    const sentError = new HoldfastError(error.code, `${error.reason}; ${outcomeOf(true)}`, { cause: error.cause });
+    for (const entry of this.#pending()) this.#finish(entry, entry.wasSent ? sentError : error);
   }
 
   /**
@@ -192,6 +255,7 @@ class Publisher {
 
   #onReply(entry, reply) {
     this.#repliedSeq = entry.seq;
+    this.#repliedAt = this.#clock + CLOCK_TICK_SECS;
     this.#inFlight--;
     this.#finish(entry, reply.code === OUTCOME_FORGOTTEN ? uncertain() : reply.code && serverError(reply), reply);
   }
@@ -203,8 +267,8 @@ class Publisher {
     else entry.resolve(confirm);
     if (this.#unsent.size > 0) this.#sendSoon();
     if (this.isIdle) this.#idleTimer?.refresh();
-    if (this.#readyWaiters.size > 0 && !this.#isFull()) for (const wake of this.#readyWaiters) wake();
+    if (this.#readyWaiters.size > 0 && !this.#isFull()) for (const wake of this.#readyWaiters.keys()) wake();
   }
 }
 
-module.exports = { Publisher };
+module.exports = { Publisher, TimeLimit };

@@ -54,6 +54,7 @@ adopt(struct library *l, const struct login_target *t, struct wsclient *ws)
         .ca = t->target.ca,
         .host = t->target.host,
         .is_copy = o->is_copy,
+        .publish_timeout_ms = HOLDFAST_NO_TIMEOUT, /* --reconnect limits an outage. */
         /* For --reconnect 0, pass 1 ms, because libholdfast treats 0 as no timeout. */
         .outage_timeout_ms = o->reconnect_secs != 0 ? (uint32_t)o->reconnect_secs * 1000 : 1,
         .answer_timeout_ms = (uint32_t)o->timeout_secs * 1000,

@@ -47,6 +47,14 @@ number_or_zero(const char *name)
     return option(name) != NULL && number(name) == 0 ? HOLDFAST_ZERO : (int)number(name);
 }
 
+static uint32_t
+publish_timeout_ms(void)
+{
+    const char *text = option("publish-timeout");
+    bool is_none = text != NULL && strcmp(text, "none") == 0;
+    return is_none ? HOLDFAST_NO_TIMEOUT : 1000 * number("publish-timeout");
+}
+
 static bool
 is_gate_open(void)
 {
@@ -232,9 +240,11 @@ call_one(const char *verb, const char *name, struct event *e, struct holdfast_er
             (void)usleep(POLL_US);
         return 0;
     }
-    if (strcmp(verb, "publish") == 0)
-        return holdfast_publish(client, queues[0], &(struct holdfast_publication){.text = name},
-                                NULL, error);
+    if (strcmp(verb, "publish") == 0) {
+        const struct holdfast_publication m = {.text = name,
+                                               .timeout_ms = 1000 * number("timeout")};
+        return holdfast_publish(client, queues[0], &m, NULL, error);
+    }
     if (strcmp(verb, "job") == 0)
         return get_job(name, e, error);
     if (strcmp(verb, "cancel") == 0)
@@ -587,6 +597,7 @@ main(int argc, char **argv)
         .access_key = option("access-key"),
         .ca = option("ca"),
         .connect_timeout_ms = 1000 * number("connect-timeout"),
+        .publish_timeout_ms = publish_timeout_ms(),
         .outage_timeout_ms = 1000 * number("outage-timeout"),
         .grace_ms = 1000 * number("grace"),
         .close_timeout_ms = 1000 * number("close-timeout"),

@@ -119,6 +119,11 @@ func callOne(ctx context.Context, client *holdfast.Client, verb, name string) (f
 			Key: args["key"], Kind: args["kind"], Subject: args["topic"], Attributes: attributes,
 		}))
 	case "publish":
+		if args["timeout"] != "" {
+			var cancel func()
+			ctx, cancel = context.WithTimeout(ctx, seconds("timeout"))
+			defer cancel()
+		}
 		_, err := target.Publish(ctx, []byte(name), holdfast.PublishOptions{})
 		return fields{}, err
 	case "wait":
@@ -379,12 +384,17 @@ func main() {
 	var stop func()
 	terminated, stop = signal.NotifyContext(ctx, syscall.SIGTERM)
 	defer stop()
+	publishTimeout := seconds("publish-timeout")
+	if args["publish-timeout"] == "none" {
+		publishTimeout = -1
+	}
 	client, err := newClient(ctx, holdfast.Options{
 		URLs:           strings.Split(args["urls"], ","),
 		AccessKey:      args["access-key"],
 		CA:             args["ca"],
 		Listener:       func(event holdfast.Event) { emit(string(event.Type), fields{}, event.Err) },
 		ConnectTimeout: seconds("connect-timeout"),
+		PublishTimeout: publishTimeout,
 		OutageTimeout:  seconds("outage-timeout"),
 		GracePeriod:    seconds("grace"),
 		CloseTimeout:   seconds("close-timeout"),

@@ -57,7 +57,7 @@ async function call(client) {
     after: async (name) => ({ code: codes[await queue.rescheduleJob(name, { delaySecs: number("delay") })] }),
     declare: (name) => target.declareSchedule(name, args.body, options),
     schedule: async (name) => (await target.getSchedule(name)) ?? { code: 609 },
-    publish: async (body) => void (await queue.publish(body)),
+    publish: async (body) => void (await queue.publish(body, { timeoutSecs: number("timeout") })),
     wait: waitForGate,
     pause: (name) => target.pauseSchedule(name),
     resume: (name) => target.resumeSchedule(name),
@@ -106,7 +106,7 @@ async function publish(client) {
     const target = targets[n % targets.length];
     await target.ready();
     if (isStopped) break;
-    const result = target.publishWithResult(body, publishOptions());
+    const result = target.publishWithResult(body, { ...publishOptions(), timeoutSecs: Infinity });
     emit("accepted", { n });
     results.push(result.catch((error) => ({ error })).then((outcome) => report(outcome, n)));
     if (args.serial) await results.at(-1);
@@ -203,6 +203,7 @@ const consume = (client) => Promise.all(names.map((name) => consumeOne(client.qu
 const logAs = (level) => (text) => emit("log", { level, text });
 let client;
 try {
+  /** @type {import("holdfast-mq").ClientOptions} */
   const options = {
     urls: args.urls,
     accessKey: args["access-key"],
@@ -210,6 +211,7 @@ try {
     logger: args["default-log"] ? undefined : { info: logAs("info"), warn: logAs("warning"), error: logAs("error") },
     listener: ({ type, error }) => emit(type, { reason: error?.message }),
     connectTimeoutSecs: number("connect-timeout"),
+    publishTimeoutSecs: args["publish-timeout"] === "none" ? Infinity : number("publish-timeout"),
     outageTimeoutSecs: number("outage-timeout"),
     gracePeriodSecs: number("grace"),
     closeTimeoutSecs: number("close-timeout"),

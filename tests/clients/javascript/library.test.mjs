@@ -12,7 +12,12 @@ import { Tls } from "./node_modules/holdfast-mq/tls.js";
 import { ctl, long, testExamples, until } from "./examples.mjs";
 
 async function open(t, options) {
-  const client = await connect({ connectTimeoutSecs: 80, logger: { info() {}, warn() {}, error() {} }, ...options });
+  const client = await connect({
+    connectTimeoutSecs: 80,
+    publishTimeoutSecs: 80,
+    logger: { info() {}, warn() {}, error() {} },
+    ...options,
+  });
   t.after(() => client.close());
   return client;
 }
@@ -76,7 +81,7 @@ test("mistakes in arguments are reported as INVALID", async (t) => {
 
 test("a client reads the environment at the first use that finds it", async (t) => {
   const { name } = await (await open(t)).declareQueue("js-lazy");
-  const client = new Client();
+  const client = new Client({ publishTimeoutSecs: 80, closeTimeoutSecs: 80 });
   t.after(() => client.close());
   const { HOLDFAST_URL } = process.env;
   delete process.env.HOLDFAST_URL;
@@ -93,8 +98,8 @@ test("a client reads the environment at the first use that finds it", async (t) 
 test("a duration without its unit is an unknown option, and the error has the right name", async (t) => {
   const queue = (await open(t)).queue("js-unused");
   const calls = {
-    "connectTimeout outageTimeout gracePeriod closeTimeout heartbeat": connect,
-    "delay delayMs ttl": (options) => queue.publish("a", options),
+    "connectTimeout publishTimeout outageTimeout gracePeriod closeTimeout heartbeat": connect,
+    "delay delayMs ttl timeout": (options) => queue.publish("a", options),
     delay: (options) => queue.rescheduleJob("a", options),
     every: (options) => queue.declareSchedule("s", "a", options),
     timeout: (options) => queue.consume(() => {}, options),
@@ -121,6 +126,14 @@ test("the signal of publishMany also ends its wait for other pending messages", 
     results.map(({ error }) => error.code),
     [Code.TIMEOUT, Code.TIMEOUT],
   );
+});
+
+test("a blocked event loop does not use up the time limit of a publish", long, async (t) => {
+  const queue = await (await open(t)).declareQueue("js-blocked");
+  await queue.publish("a");
+  const confirmed = queue.publish("b", { timeoutSecs: 5 });
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5500);
+  await confirmed;
 });
 
 test("a handler can publish while the client closes, and only its first settlement counts", async (t) => {

@@ -90,7 +90,7 @@ def call_for_job(queue: holdfast.Queue, verb: str, name: str) -> dict[str, Any]:
 
 def call_for_schedule(target: holdfast.Topic, verb: str, name: str) -> dict[str, Any]:
     if verb == "publish":
-        target.publish(name)
+        target.publish(name, **numbers("timeout"))
         return {}
     if verb == "wait":
         wait_for_gate()
@@ -156,7 +156,7 @@ def publish(client: holdfast.Client) -> None:
         try:
             if "timeout" in args:  # the contract's timeout excludes the wait for a free slot
                 wait(futures[: max(0, n + 1 - int(args.get("max-pending", 1000)))])
-            futures.append(targets[n % len(targets)].submit(body, **numbers("timeout"), **options))
+            futures.append(targets[n % len(targets)].submit(body, timeout=float(args.get("timeout", "inf")), **options))
         except HoldfastError as error:
             report(n, error)
             continue
@@ -282,13 +282,14 @@ def main() -> None:
         logging.getLogger("holdfast").addHandler(LogPrinter())
         logging.getLogger("holdfast").setLevel(logging.INFO)
     options = numbers("connect-timeout", "outage-timeout", "close-timeout", "heartbeat", "max-pending")
+    if limit := args.get("publish-timeout"):
+        options["publish_timeout"] = math.inf if limit == "none" else int(limit)
     if "grace" in args:
         options["grace_period"] = int(args["grace"])
     client = (holdfast.Client if "lazy" in args else holdfast.connect)(
         args.get("urls"),
         access_key=args.get("access-key"),
         ca=args.get("ca"),
-        publish_timeout=math.inf,
         on_event=lambda event: emit(event.type, reason=str(event.error or "")),
         **options,
     )

@@ -2,9 +2,10 @@
 
 import asyncio
 import threading
+import time
 from unittest import mock
 
-from support import WAIT_SECS, Case, ctl
+from support import WAIT_SECS, Case, ctl, long
 
 import holdfast
 from holdfast._session import Session
@@ -13,7 +14,7 @@ from holdfast._session import Session
 class Asyncio(Case):
     def run_with_queue(self, test):
         async def main():
-            async with asyncio.timeout(WAIT_SECS), holdfast.AsyncClient() as client:
+            async with asyncio.timeout(WAIT_SECS), holdfast.AsyncClient(publish_timeout=WAIT_SECS) as client:
                 await test(client, client.queue(self.queue.name))
 
         asyncio.run(main())
@@ -158,6 +159,27 @@ class Asyncio(Case):
 
         self.run_with_queue(test)
         self.expect_counters(messages=0)
+
+    @long
+    def test_publish_has_a_time_limit_by_default_and_submit_has_none(self):
+        async def main():
+            async with holdfast.AsyncClient("wss://localhost:1") as client:
+                submitted = await client.queue("jobs").submit("a")
+                with self.assertRaisesRegex(holdfast.HoldfastError, "was not sent.*903"):
+                    await asyncio.wait_for(client.queue("jobs").publish("b"), WAIT_SECS)
+                self.assertTrue(submitted.cancel())
+
+        asyncio.run(main())
+
+    @long
+    def test_a_blocked_event_loop_does_not_use_up_the_time_limit_of_a_publish(self):
+        async def test(client, queue):
+            await queue.publish("a")
+            confirmed = await queue.submit("b", timeout=5)
+            time.sleep(5.5)
+            await confirmed
+
+        self.run_with_queue(test)
 
     def test_entering_a_client_needs_no_cluster(self):
         async def main():

@@ -135,7 +135,13 @@ let nextLabel = 0;
 async function configureClients() {
   const secret = readFileSync(join(env.HOME, "shop.secret"), "utf8").trim();
   const logger = { info() {}, warn() {}, error() {} };
-  library = await connect({ urls: `wss://${MQ}:9443`, accessKey: `shop:${secret}`, ca: ca(), logger });
+  library = await connect({
+    urls: `wss://${MQ}:9443`,
+    accessKey: `shop:${secret}`,
+    ca: ca(),
+    logger,
+    publishTimeoutSecs: Infinity,
+  });
   sqsClient = new sqs.SQSClient({
     endpoint: `https://${MQ}:9513`,
     region: "us-east-1",

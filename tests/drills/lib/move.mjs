@@ -160,6 +160,7 @@ writeFileSync(join(source.dir, "both.pem"), Buffer.concat([source.ca, target.ca]
 const { connect } = await import(join(source.dir, "library/index.js"));
 const quiet = { info() {}, warn() {}, error: (text) => errors.push(text) };
 const client = await connect({
+  publishTimeoutSecs: Infinity,
   urls: `wss://localhost:${dns.url.port}`,
   accessKey: `${key.id}:${key.secret}`,
   ca: join(source.dir, "both.pem"),

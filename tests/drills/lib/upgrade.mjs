@@ -99,6 +99,7 @@ async function startLibraryLoad(cluster) {
   const load = new Load("the Holdfast library");
   const logger = { info() {}, warn() {}, error: (text) => load.fail(new Error(text)) };
   const client = await connect({
+    publishTimeoutSecs: Infinity,
     urls: cluster.info.nodes.map((node) => node.url),
     accessKey: cluster.info.access_key,
     ca: cluster.info.ca,

@@ -8,6 +8,8 @@ if (IS_WORKER) {
   process.once("SIGTERM", () => client.close());
   await jobs.consume((message) => runJob(message.text(), message.signal), { concurrency: PREFETCH });
 } else {
-  inputLines().on("line", (body) => jobs.publish(body).then(() => report(`sent ${jobId(body)}`)));
+  inputLines().on("line", (body) =>
+    jobs.publish(body, { timeoutSecs: Infinity }).then(() => report(`sent ${jobId(body)}`)),
+  );
 }
 report("ready");

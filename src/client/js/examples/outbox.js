@@ -40,7 +40,7 @@ async function relayBatch(emails) {
 }
 
 async function relay() {
-  const client = await connect({ outageTimeoutSecs: 30 });
+  const client = await connect();
   try {
     const emails = await client.declareQueue(process.env.QUEUE ?? "emails", { maxDeliveries: 5 });
     for (let count; (count = await relayBatch(emails)) > 0;) console.log(`published ${count} jobs`);

@@ -40,6 +40,10 @@ def check_not_in_handler(dispatchers: Iterable[Dispatcher]) -> None:
         )
 
 
+def _timeout_or(given: float | None, default: float) -> float:
+    return default if given is None else to_seconds("timeout", given)
+
+
 class AsyncConsumer:
     """A running consumer, as returned by AsyncQueue.consume()."""
 
@@ -80,19 +84,22 @@ class AsyncTopic:
         """Publishes a message, and returns its id when the cluster has confirmed it.
 
         A dict or a list is sent as JSON. PublishOptions describes the options. timeout overrides the client's
-        publish_timeout. Raises HoldfastError on failure. After a timeout or a cancellation, the message may or may not
-        be stored.
+        publish_timeout, which is 10 seconds by default. Raises HoldfastError on failure. After a timeout, its text
+        says whether the message may be stored. After a cancellation, it may or may not be stored.
         """
-        return await (await self.submit(body, timeout=timeout, **options))
+        secs = _timeout_or(timeout, self._client._options.publish_timeout)
+        return await (await self.submit(body, timeout=secs, **options))
 
     async def submit(
         self, body: Body, *, timeout: float | None = None, **options: Unpack[PublishOptions]
     ) -> asyncio.Future[MessageId]:
         """Starts a publish, and returns a future for the message id.
 
-        Waits only while max_pending publishes are unconfirmed. Messages are stored in the order of the calls.
+        Waits only while max_pending publishes are unconfirmed. Messages are stored in the order of the calls. The
+        publish has no time limit, unless timeout or the client's publish_timeout is given.
         """
-        return await self._client._publisher(self._prefix + self.name).submit(body, options, timeout)
+        secs = _timeout_or(timeout, self._client._options.submit_timeout)
+        return await self._client._publisher(self._prefix + self.name).submit(body, options, secs)
 
     async def publish_many(
         self, messages: Iterable[Body | Outgoing], *, timeout: float | None = None, **options: Unpack[PublishOptions]
@@ -103,7 +110,8 @@ class AsyncTopic:
         PublishManyError, which has the outcome of every message.
         """
         check(not isinstance(messages, str | bytes | Mapping), "publish_many needs a list of messages, not one message")
-        return await self._client._publisher(self._prefix + self.name).publish_many(messages, options, timeout)
+        secs = _timeout_or(timeout, self._client._options.publish_timeout)
+        return await self._client._publisher(self._prefix + self.name).publish_many(messages, options, secs)
 
     async def declare_schedule(
         self, name: str, body: ScheduleBody, **options: Unpack[ScheduleOptions]

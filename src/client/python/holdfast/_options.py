@@ -35,7 +35,8 @@ class ClientOptions(TypedDict, total=False):
                      else the system's trust store.
     name             The name under which operators see this client. The default is HOSTNAME:PID.
     connect_timeout  The time limit for connecting, declaring and starting a consumer. The default is 15.
-    publish_timeout  The default time limit for a publish. The default is 10 for Client and unlimited for AsyncClient.
+    publish_timeout  A publish fails if no message of its queue or topic is confirmed for this time. The default is 10.
+                     Only the submit() of an AsyncClient is unlimited by default.
     outage_timeout   The length of an outage after which publishes and consumers fail. The default is unlimited.
     grace_period     The time that running handlers get to finish when a consumer stops. The default is 20.
     close_timeout    The time that a shutdown then waits for unconfirmed acks and publishes. The default is 10.
@@ -74,7 +75,8 @@ class Options:
     access: Callable[[], Access]  # reads the environment at its first successful call, and may raise HoldfastError
     name: str | None = None
     connect_timeout: float = 15
-    publish_timeout: float = math.inf
+    publish_timeout: float = 10  # well above a failover, and below the 30 seconds at which gunicorn kills a worker
+    submit_timeout: float = math.inf
     outage_timeout: float = math.inf
     grace_period: float = 20
     close_timeout: float = 10
@@ -89,7 +91,7 @@ def read_options(urls: str | Sequence[str] | None, given: ClientOptions) -> Opti
     check(not unknown, f"unknown client option: {', '.join(sorted(unknown))}")
     values: dict[str, Any] = dict(given)
     values["access"] = cache(partial(_read_access, urls, values.pop("access_key", None), values.pop("ca", None)))
-    options = Options(**values)
+    options = Options(**values, submit_timeout=given.get("publish_timeout", math.inf))
     for name in ("connect_timeout", "publish_timeout", "outage_timeout", "max_pending", "heartbeat"):
         check(to_seconds(name, getattr(options, name)) > 0, f"{name} must be positive")
     for name in ("grace_period", "close_timeout"):

@@ -5,6 +5,9 @@ login. The producer id and the sequence numbers let the server recognize a publi
 
 The connection's writing task sends all publishes that are pending when it runs. Batches therefore grow with the load,
 and a single publish waits for nothing.
+
+The time limit of a publish restarts at every reply, so a message that only waits for its turn does not time out. The
+limits use their own clock, which skips the time in which the event loop was blocked and could not read a reply.
 """
 
 import asyncio
@@ -18,14 +21,21 @@ from dataclasses import dataclass
 from ._batch import MAX_BATCH_BYTES, MAX_BATCH_ENTRIES, Frame, MessageId, encode_publish, encode_publishes
 from ._connection import Connection
 from ._errors import Code, HoldfastError, PublishManyError
-from ._options import to_seconds
 from ._outgoing import Body, Outgoing, PublishOptions, to_frame
 from ._reconnector import IDLE_HEARTBEATS, TOPIC_PREFIX, Cluster, Reconnector
 from ._tracing import trace_publish
 
 MAX_IN_FLIGHT = 4096  # the number of publishes per producer for which the server can recognize a retry
 OUTCOME_FORGOTTEN = 219
+CLOCK_TICK_SECS = 0.1
+MAX_TICK_SECS = 0.5  # a longer interval between two ticks counts only this much
 UNCERTAIN_REASON = "the message may or may not be stored: the server can no longer check a retry"
+
+
+@dataclass(slots=True)
+class _Limit:
+    secs: float
+    started_at: float  # by Publisher._clock
 
 
 @dataclass(eq=False, slots=True)
@@ -34,8 +44,8 @@ class _Entry:
     result: asyncio.Future[MessageId]
     seq: int
     is_durable: bool
+    limit: _Limit
     was_sent: bool = False
-    timer: asyncio.TimerHandle | None = None
 
     def fail(self, code: int, reason: str) -> None:
         if not self.result.done():
@@ -63,24 +73,26 @@ class Publisher:
         self._last_seq = 0
         self._replied_seq = 0  # no publish up to this sequence number is sent again
         self._callers = 0  # the suspended calls that will add publishes
+        self._slot_waits: dict[asyncio.Timeout, _Limit] = {}
+        self._clock = 0.0  # advances only while _tick_timer is set
+        self._replied_at = 0.0  # by _clock
+        self._shortest_limit = math.inf  # in seconds, and no current limit is shorter
+        self._tick_timer: asyncio.TimerHandle | None = None
         self._used_at = self._loop.time()
         self._idle_timer = self._loop.call_soon(self._check_idle, context=contextvars.Context())
 
-    async def submit(self, body: Body, options: PublishOptions, timeout: float | None) -> asyncio.Future[MessageId]:
+    async def submit(self, body: Body, options: PublishOptions, timeout: float) -> asyncio.Future[MessageId]:
         """Waits until fewer than max_pending publishes are unconfirmed, and returns a future for the message id.
 
         The timeout covers both that wait and the confirmation.
         """
-        timeout = self._cluster.options.publish_timeout if timeout is None else to_seconds("timeout", timeout)
-        deadline = self._loop.time() + timeout
         frame = to_frame(body, options)
-        await self._acquire_slot(deadline)
+        limit = self._start_limit(timeout)
+        await self._acquire_slot(limit)
         self._last_seq += 1
-        entry = _Entry(b"", self._loop.create_future(), self._last_seq, frame.get("durability") != 0)
+        entry = _Entry(b"", self._loop.create_future(), self._last_seq, frame.get("durability") != 0, limit)
         trace_publish(self._name, frame, entry.result)
         entry.data = encode_publish(frame, entry.seq if entry.is_durable else 0)
-        if math.isfinite(deadline):
-            entry.timer = self._loop.call_at(deadline, lambda: entry.fail(*self._timeout_error(entry.was_sent)))
         entry.result.add_done_callback(lambda _: self._forget(entry))
         self._pending[entry] = self._unsent[entry] = None
         self._is_idle.clear()
@@ -98,7 +110,7 @@ class Publisher:
         return entry.result
 
     async def publish_many(
-        self, messages: Iterable[Body | Outgoing], options: PublishOptions, timeout: float | None
+        self, messages: Iterable[Body | Outgoing], options: PublishOptions, timeout: float
     ) -> list[MessageId]:
         """Publishes the messages in order. After the first timeout, the messages that are left fail without a wait."""
         outcomes: list[asyncio.Future[MessageId] | HoldfastError] = []
@@ -193,21 +205,56 @@ class Publisher:
         self._connection = None
         self._unsent = OrderedDict(self._pending)
 
-    async def _acquire_slot(self, deadline: float) -> None:
+    async def _acquire_slot(self, limit: _Limit) -> None:
         if not self._slots.locked():
             await self._slots.acquire()
         else:
             self._callers += 1
+            wait = asyncio.timeout(None)
+            self._slot_waits[wait] = limit
             try:
-                async with asyncio.timeout_at(deadline):
+                async with wait:
                     await self._slots.acquire()
             except TimeoutError:
                 raise HoldfastError(*self._timeout_error(was_sent=False)) from None
             finally:
                 self._callers -= 1
+                self._slot_waits.pop(wait, None)
         if self._is_closed:
             self._slots.release()
             raise HoldfastError(Code.CLOSED, "the client is closed")
+
+    def _start_limit(self, secs: float) -> _Limit:
+        self._shortest_limit = min(self._shortest_limit, secs)
+        if self._tick_timer:
+            return _Limit(secs, self._clock + CLOCK_TICK_SECS)  # the current tick has begun earlier
+        if math.isfinite(secs):
+            self._schedule_tick()
+        return _Limit(secs, self._clock)
+
+    def _schedule_tick(self) -> None:
+        now = self._loop.time()
+        self._tick_timer = self._loop.call_later(CLOCK_TICK_SECS, self._tick, now, context=contextvars.Context())
+
+    def _tick(self, scheduled_at: float) -> None:
+        self._clock += min(self._loop.time() - scheduled_at, MAX_TICK_SECS)
+        if self._clock >= self._replied_at + self._shortest_limit:
+            self._expire()
+        if self._pending or self._slot_waits:
+            self._schedule_tick()
+        else:
+            self._tick_timer, self._shortest_limit = None, math.inf
+
+    def _expire(self) -> None:
+        for entry in self._pending:
+            if self._has_passed(entry.limit):
+                entry.fail(*self._timeout_error(entry.was_sent))
+        for wait in [wait for wait, limit in self._slot_waits.items() if self._has_passed(limit)]:
+            del self._slot_waits[wait]
+            wait.reschedule(self._loop.time())
+
+    def _has_passed(self, limit: _Limit) -> bool:
+        return self._clock >= max(limit.started_at, self._replied_at) + limit.secs
 
     def _timeout_error(self, was_sent: bool) -> tuple[int, str]:
         outcome = "may or may not be stored" if was_sent else "was not sent"
@@ -221,7 +268,7 @@ class Publisher:
         if error.code != Code.TIMEOUT:
             self._in_flight = 0
         for entry in self._pending:
-            entry.fail(error.code, error.reason)
+            entry.fail(error.code, error.reason + ("; the message may or may not be stored" if entry.was_sent else ""))
 
     def _send_soon(self) -> None:
         if self._connection and self._unsent:
@@ -249,6 +296,7 @@ class Publisher:
 
     def _on_reply(self, entry: _Entry, reply: Frame) -> None:
         self._replied_seq = entry.seq
+        self._replied_at = self._clock + CLOCK_TICK_SECS
         self._in_flight -= 1
         self._send_soon()
         if reply.get("code") == OUTCOME_FORGOTTEN:
@@ -259,8 +307,6 @@ class Publisher:
             entry.result.set_result(reply["id"])
 
     def _forget(self, entry: _Entry) -> None:
-        if entry.timer:
-            entry.timer.cancel()
         del self._pending[entry]
         self._unsent.pop(entry, None)
         self._slots.release()

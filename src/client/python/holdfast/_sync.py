@@ -20,13 +20,10 @@ from ._gevent import Spawner, threads_are_greenlets
 from ._jobs import CancelResult, Job, RescheduleResult, ScheduleBody, ScheduleOptions, ScheduleStatus
 from ._logging import logger
 from ._message import Message
-from ._options import ClientOptions, Duration, read_options
+from ._options import ClientOptions, Duration, Options, read_options
 from ._outgoing import Body, Outgoing, PublishOptions
 from ._signals import hold_signals, stop_on_signals
 from ._threads import GreenletPool, call_on_loop
-
-# This default is well below the 30 seconds after which gunicorn kills a worker, and well above a failover.
-PUBLISH_TIMEOUT_SECS = 10
 
 T = TypeVar("T")
 
@@ -74,8 +71,8 @@ class Topic:
         """Publishes a message, and returns its id when the cluster has confirmed it.
 
         A dict or a list is sent as JSON. PublishOptions describes the options. timeout overrides the client's
-        publish_timeout, which is 10 seconds by default. Raises HoldfastError on failure. After a timeout, the message
-        may or may not be stored.
+        publish_timeout, which is 10 seconds by default. Raises HoldfastError on failure. After a timeout, its text
+        says whether the message may be stored.
         """
         return self._client._call(lambda client: self._handle(client).publish(body, timeout=timeout, **options))
 
@@ -237,7 +234,7 @@ class Client:
     """
 
     def __init__(self, urls: str | Sequence[str] | None = None, **options: Unpack[ClientOptions]) -> None:
-        options.setdefault("publish_timeout", PUBLISH_TIMEOUT_SECS)
+        options.setdefault("publish_timeout", Options.publish_timeout)  # this also limits submit(), which can block
         self._options = read_options(urls, options)
         self._states: dict[tuple[int, int], _ProcessState] = {}  # by process_identity()
 

@@ -13,7 +13,6 @@ import (
 	"flag"
 	"fmt"
 	"log"
-	"time"
 
 	_ "github.com/mattn/go-sqlite3"
 
@@ -64,7 +63,7 @@ func oldestJobs(db *sql.DB) (jobs []holdfast.Outgoing, _ error) {
 
 // relay publishes the stored jobs, and deletes each one that the cluster has confirmed.
 func relay(ctx context.Context, db *sql.DB, queue string) error {
-	client, err := holdfast.Connect(ctx, holdfast.Options{OutageTimeout: 30 * time.Second})
+	client, err := holdfast.Connect(ctx, holdfast.Options{})
 	if err != nil {
 		return err
 	}
