@@ -78,7 +78,7 @@ type Destination struct {
 func (d Destination) Name() string { return d.target.name }
 
 // Publish returns the message id when the cluster has confirmed the message. During an outage, it returns [ErrTimeout]
-// at the deadline of ctx, or else after [Options.PublishTimeout]. The error says whether the message may be stored.
+// at the deadline of ctx, or else after [Options.PublishTimeout]. The error states whether the message may be stored.
 func (d Destination) Publish(ctx context.Context, body []byte, options PublishOptions) (string, error) {
 	ctx, release := d.limit(ctx)
 	defer release()

@@ -154,7 +154,7 @@ export interface Topic<T = any> {
   readonly name: string;
   /**
    * Resolves with the message id when the cluster has confirmed the message. Messages are stored once and in call
-   * order. During an outage, the call fails after `timeoutSecs`, and the error says whether the message may be stored.
+   * order. During an outage, the call fails after `timeoutSecs`, and the error states whether the message may be stored.
    */
   publish(body: Body<T>, options?: PublishOptions): Promise<string>;
   /** Works like publish(), and also reports whether the message was a duplicate, and the effect of a job id. */

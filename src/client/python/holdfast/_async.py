@@ -85,7 +85,7 @@ class AsyncTopic:
 
         A dict or a list is sent as JSON. PublishOptions describes the options. timeout overrides the client's
         publish_timeout, which is 10 seconds by default. Raises HoldfastError on failure. After a timeout, its text
-        says whether the message may be stored. After a cancellation, it may or may not be stored.
+        states whether the message may be stored. After a cancellation, it may or may not be stored.
         """
         secs = _timeout_or(timeout, self._client._options.publish_timeout)
         return await (await self.submit(body, timeout=secs, **options))

@@ -72,7 +72,7 @@ class Topic:
 
         A dict or a list is sent as JSON. PublishOptions describes the options. timeout overrides the client's
         publish_timeout, which is 10 seconds by default. Raises HoldfastError on failure. After a timeout, its text
-        says whether the message may be stored.
+        states whether the message may be stored.
         """
         return self._client._call(lambda client: self._handle(client).publish(body, timeout=timeout, **options))
 
