@@ -69,6 +69,16 @@ def a_child_process_has_its_own_connection():
     assert os.waitpid(pid, 0)[1] == 0
 
 
+def a_child_process_does_not_resume_the_calls_of_its_parent():
+    with holdfast.connect(connect_timeout=90) as worker:
+        running = gevent.spawn(worker.declare_queue(f"{queue.name}-idle").consume(print).wait)
+        gevent.idle()
+        if (pid := os.fork()) == 0:
+            running.join(timeout=1)
+            os._exit(running.ready())
+        assert os.waitpid(pid, 0)[1] == 0
+
+
 def closed_clients_leave_no_descriptors():
     before = len(os.listdir("/proc/self/fd"))
     for _ in range(20):
@@ -124,6 +134,7 @@ requests_run_concurrently()
 a_wait_is_not_mistaken_for_a_deadlock()
 an_outage_blocks_only_its_own_greenlet()
 a_child_process_has_its_own_connection()
+a_child_process_does_not_resume_the_calls_of_its_parent()
 closed_clients_leave_no_descriptors()
 a_handler_can_wait_for_its_cancellation()
 the_log_and_the_events_stay_in_this_thread()

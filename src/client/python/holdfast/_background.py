@@ -92,8 +92,9 @@ class Background:
 
         try:
             call_on_loop(self._loop, start)
-            # An event loop that is shutting down may never finish the task.
-            while self._is_running() and not finished.wait(LIVENESS_CHECK_SECS):
+            # An event loop that is shutting down may never finish the task. A greenlet that a child process has
+            # inherited keeps waiting, because the program's end after run() would otherwise end the child.
+            while not self._loop.is_closed() and not finished.wait(LIVENESS_CHECK_SECS):
                 pass
         except BaseException:  # the wait was interrupted, for example by Ctrl-C or gevent.Timeout
             call_on_loop(self._loop, lambda: [task.cancel() for task in tasks])
@@ -101,10 +102,6 @@ class Background:
         if not tasks or not tasks[0].done() or tasks[0].cancelled():
             raise HoldfastError(Code.CLOSED, "the client is closed")
         return tasks[0].result()
-
-    def _is_running(self) -> bool:
-        """Returns False after the event loop has ended, and in a child process, which inherits waiting greenlets."""
-        return not self._loop.is_closed() and self.identity == process_identity()
 
     def check_can_wait_for_handlers(self) -> None:
         self._check_thread()
