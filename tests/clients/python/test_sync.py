@@ -308,6 +308,25 @@ class Processes(Case):
             self.expect_counters(messages=1, unacknowledged=0, saved_sessions=0)
 
     @long
+    def test_a_signal_ends_a_program_that_closes_its_client_and_continues(self):
+        process = self.signal_before_run(signal.SIGTERM, "client.close(); time.sleep(600)")
+        self.assertEqual(process.popen.wait(WAIT_SECS), -signal.SIGTERM)
+
+    def test_a_consumer_that_starts_after_a_signal_takes_no_job(self):
+        process = self.signal_before_run(signal.SIGTERM, "queue.consume(handle).wait(); client.run()")
+        self.assertEqual(process.finish(), "finished first\n")
+
+    def test_a_signal_interrupts_the_first_consume_during_an_outage(self):
+        process = self.script(
+            """
+            holdfast.Client("wss://localhost:1", connect_timeout=600).queue("jobs").consume(print)
+        """
+        )
+        process.expect("no connection")
+        process.popen.terminate()
+        self.assertEqual(process.popen.wait(WAIT_SECS), -signal.SIGTERM)
+
+    @long
     def test_sigterm_before_the_run_of_an_asyncio_client_lets_the_running_handler_finish(self):
         self.queue.publish_many(["first", "second"])
         output = self.script(

@@ -20,7 +20,7 @@ from ._options import ClientOptions, Duration, Options, read_options, to_seconds
 from ._outgoing import Body, Outgoing, PublishOptions
 from ._publisher import Publisher
 from ._reconnector import TOPIC_PREFIX, Cluster
-from ._signals import hold_signals, is_signal_held, repeat_held_signal, stop_on_signals
+from ._signals import hold_signals, is_signal_held, stop_on_signals
 from ._threads import call_on_loop
 
 MAX_IDLE_PUBLISHERS = 256  # with this many publishers, a new one replaces an idle one
@@ -230,7 +230,6 @@ class AsyncClient:
         self._publishers: dict[str, Publisher] = {}
         self._dispatchers: set[Dispatcher] = set()
         self._has_consumed = False
-        self._repeating: asyncio.Task[None] | None = None  # the task of repeat_held_signal()
         self._failure: HoldfastError | None = None  # the error of the first consumer that ended by itself
         self._should_end = asyncio.Event()  # set when a consumer fails or the shutdown starts
         self._closing: asyncio.Task[HoldfastError | None] | None = None
@@ -426,9 +425,8 @@ class AsyncClient:
         dispatcher = Dispatcher(cluster, name, options)
         self._dispatchers.add(dispatcher)
         dispatcher.done.add_done_callback(lambda _: self._on_consumer_ended(dispatcher))
+        dispatcher.started.add_done_callback(lambda _: self._stop_consumers_if_signalled())  # precedes the first handler
         await dispatcher.wait_until_started()
-        if is_signal_held():
-            dispatcher.stop(self._grace_period(None))
         return AsyncConsumer(self, dispatcher)
 
     def _on_consumer_ended(self, dispatcher: Dispatcher) -> None:
@@ -436,7 +434,7 @@ class AsyncClient:
         error = None if dispatcher.done.cancelled() else dispatcher.done.result()
         # Record only unexpected failures. consume() reports a failure to start, and stop() or close() reports a failure
         # to stop.
-        if error and dispatcher.has_started and not dispatcher.is_stopping:
+        if error and dispatcher.started.done() and not dispatcher.is_stopping:
             logger.error("the consumer of %r has ended: %s", dispatcher.queue, error)
             self._failure = self._failure or error
             self._should_end.set()
@@ -447,15 +445,13 @@ class AsyncClient:
 
     def _stop_consumers_soon(self) -> None:
         """Responds to a signal before run(). The client stays open, so that the program can continue its startup."""
-
-        def stop_consumers() -> None:
-            for dispatcher in self._dispatchers:
-                if dispatcher.has_started:  # otherwise, _consume() stops it after the login
-                    dispatcher.stop(self._grace_period(None))
-            self._repeating = asyncio.create_task(repeat_held_signal())
-
         assert self._loop
-        call_on_loop(self._loop, stop_consumers)
+        call_on_loop(self._loop, self._stop_consumers_if_signalled)
+
+    def _stop_consumers_if_signalled(self) -> None:
+        for dispatcher in self._dispatchers:
+            if is_signal_held() and dispatcher.started.done():
+                dispatcher.stop(self._grace_period(None))
 
     def _start_closing(self, grace_period: float) -> asyncio.Task[HoldfastError | None]:
         for dispatcher in self._dispatchers:

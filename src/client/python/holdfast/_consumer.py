@@ -103,11 +103,8 @@ class Dispatcher:
         self._batch_timer: asyncio.TimerHandle | None = None
         self._shutdown_timer: asyncio.TimerHandle | None = None
         self._session = Session(cluster, queue, self)
+        self.started = self._session.started  # done after the first login
         self.done = asyncio.create_task(self._run())
-
-    @property
-    def has_started(self) -> bool:
-        return self._session.started.done()
 
     async def wait_until_started(self) -> None:
         action = f"start a consumer of {self.queue!r}"

@@ -7,14 +7,15 @@ The handlers are installed with signal.signal(), also for asyncio. An event loop
 through a socket that child processes inherit, so a signal to a child would stop the parent.
 """
 
-import asyncio
 import os
 import signal
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any
 from weakref import WeakSet
+
+from ._gevent import original, start_os_thread
 
 if TYPE_CHECKING:
     from ._async import AsyncClient
@@ -26,7 +27,6 @@ _replaced: dict[int, tuple[Any, Any]] = {}  # the previous handler and the libra
 _is_in_run = False
 _clients: "WeakSet[AsyncClient]" = WeakSet()  # the clients whose consumers a signal before run() stops
 _held: int | None = None
-_is_repeated = False  # the library has repeated the held signal
 
 
 def _install(number: signal.Signals, handler: Callable[[int, Any], None]) -> None:
@@ -36,12 +36,12 @@ def _install(number: signal.Signals, handler: Callable[[int, Any], None]) -> Non
 
 def _restore() -> None:
     """Removes the library's handlers, unless the application has replaced them, and forgets a held signal."""
-    global _held, _is_in_run, _is_repeated
+    global _held, _is_in_run
     for number, (previous, own) in list(_replaced.items()):
         if signal.getsignal(number) is own:
             signal.signal(number, signal.SIG_DFL if previous is None else previous)
     _replaced.clear()
-    _held, _is_in_run, _is_repeated = None, False, False
+    _held, _is_in_run = None, False
 
 
 def _reset_in_child() -> None:
@@ -74,13 +74,19 @@ def is_signal_held() -> bool:
     return _held is not None
 
 
+def _consuming_clients() -> "list[AsyncClient]":
+    """Returns the clients that may have running handlers. A consumer that still waits for the cluster has none."""
+    return [client for client in list(_clients) if any(each.started.done() for each in list(client._dispatchers))]
+
+
 def _on_signal_before_run(number: int, frame: Any) -> None:
     global _held
-    consuming = [client for client in _clients if client._dispatchers]
-    if consuming and _held is None:
+    if _held is None and (consuming := _consuming_clients()):
         _held = number
         for client in consuming:
             client._stop_consumers_soon()
+        with suppress(RuntimeError):  # some Python versions cannot start a thread during atexit
+            start_os_thread(_repeat_held_signal, "holdfast-signal")
         return
     is_installed = signal.getsignal(number) is _on_signal_before_run  # otherwise another handler has called this one
     _restore()
@@ -91,16 +97,19 @@ def _on_signal_before_run(number: int, frame: Any) -> None:
         signal.raise_signal(number)
 
 
-async def repeat_held_signal() -> None:
-    """Waits until the consumers have ended, and then repeats the held signal unless run() takes it over in time."""
-    global _is_repeated
+def _repeat_held_signal() -> None:
+    """Waits until the consumers have ended, and then repeats the held signal unless run() takes it over in time.
+
+    It has its own thread, because the program may close the client and its event loop, and continue.
+    """
     idle_secs = 0.0
-    while _held is not None and not _is_repeated:
-        if idle_secs >= HOLD_SECS:
-            _is_repeated = True
-            os.kill(os.getpid(), _held)  # only the main thread can restore the previous handler
-        await asyncio.sleep(0.1)
-        idle_secs = 0 if any(client._dispatchers for client in list(_clients)) else idle_secs + 0.1
+    while (number := _held) is not None:
+        if not _consuming_clients():
+            if idle_secs >= HOLD_SECS:
+                os.kill(os.getpid(), number)  # only the main thread can restore the previous handler
+                return
+            idle_secs += 0.1
+        original("time", "sleep")(0.1)
 
 
 @contextmanager
