@@ -14,6 +14,7 @@ def query(request):
 
 
 database = {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}
-settings.configure(ROOT_URLCONF=__name__, ALLOWED_HOSTS=["*"], DATABASES={"default": database})
+apps = ["django.contrib.auth", "django.contrib.contenttypes"]  # their models create a connection at startup
+settings.configure(ROOT_URLCONF=__name__, ALLOWED_HOSTS=["*"], DATABASES={"default": database}, INSTALLED_APPS=apps)
 urlpatterns = [path("signups", sign_up), path("query", query)]
 application = get_wsgi_application()

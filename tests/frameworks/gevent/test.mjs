@@ -23,12 +23,15 @@ async function checkQuietStop(server) {
   assert.doesNotMatch(server.lines().slice(before).join("\n"), /Traceback|ERROR|CRITICAL/);
 }
 
-test("the README's Django view starts during an outage, and queries still work after it has published", async (t) => {
-  fixture.write("views.py", codeBlocks("src/client/python/README.md", "Web applications", "python")[0]);
-  const { server, url } = await fixture.checkStartDuringOutage(t, gunicorn("shop:application"), "/signups");
-  assert.equal((await fetch(`${url}/query`)).status, 200);
-  await checkQuietStop(server);
-});
+for (const args of [[], ["--preload", "--config", "preload.conf.py"]]) {
+  test(`the README's Django view starts during an outage, and can query after a publish [${args}]`, async (t) => {
+    fixture.write("views.py", codeBlocks("src/client/python/README.md", "Web applications", "python")[0]);
+    fixture.write("preload.conf.py", codeBlocks("src/client/python/README.md", "gevent", "python")[0]);
+    const { server, url } = await fixture.checkStartDuringOutage(t, gunicorn(...args, "shop:application"), "/signups");
+    assert.equal((await fetch(`${url}/query`)).status, 200);
+    await checkQuietStop(server);
+  });
+}
 
 test("the web example starts during an outage, and publishes with --preload", async (t) => {
   const command = gunicorn("--preload", "--pythonpath", `${root}/src/client/python/examples`, "web:app");
