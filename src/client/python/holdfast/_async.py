@@ -425,7 +425,8 @@ class AsyncClient:
         dispatcher = Dispatcher(cluster, name, options)
         self._dispatchers.add(dispatcher)
         dispatcher.done.add_done_callback(lambda _: self._on_consumer_ended(dispatcher))
-        dispatcher.started.add_done_callback(lambda _: self._stop_consumers_if_signalled())  # precedes the first handler
+        # This callback runs before the first handler, whereas the wait below can end after it.
+        dispatcher.started.add_done_callback(lambda _: self._stop_consumers_if_signalled())
         await dispatcher.wait_until_started()
         return AsyncConsumer(self, dispatcher)
 
