@@ -466,9 +466,10 @@ is_final(const struct connection *l)
     int code = l->reason.code;
     if (l->is_adopted)
         return true;
-    /* A certificate that was valid earlier and fails now is probably being replaced. */
+    /* A certificate that was valid earlier and fails now is probably being replaced. One node
+     * with a wrong certificate does not cause this error, because the attempt tries the others. */
     if (code == HOLDFAST_CERTIFICATE || code == HOLDFAST_INVALID)
-        return is_control(l) || !l->client->is_verified;
+        return !l->client->is_verified;
     return code != HOLDFAST_CONNECTION && code != HOLDFAST_TOO_LARGE && code != FAILURE_SESSION &&
            !connection_is_retryable(code);
 }

@@ -17,8 +17,9 @@ const (
 	warningInterval = time.Minute
 	// The delay after a refused resume. It is short, because the refusal shows that the node is up.
 	resumeBackoff = 500 * time.Millisecond
-	// A node that is catching up may not know a queue yet, so several nodes must report that the queue does not exist.
-	minMissingReports = 3
+	// A node that is catching up may not know a queue yet, and one node may have a wrong certificate. These errors are
+	// therefore permanent only after several attempts have reported them.
+	minReports = 3
 )
 
 // errStopped is the cause with which a role cancels its context when it has finished normally.
@@ -80,6 +81,7 @@ type reconnector struct {
 	outageTimer    *time.Timer
 	attempt        int // selects the address
 	missingReports int
+	certReports    int
 	warnedAt       time.Time
 	isOutageLogged bool
 
@@ -197,10 +199,12 @@ func (r *reconnector) isPermanent(err *Error) bool {
 	case CodeConnection, CodeTooLarge, codeCannotResume, codeClientLimit, CodeQuotaConnections:
 		return false
 	case CodeCertificate:
-		return !r.hasLoggedIn.Load() // A certificate that was valid earlier is probably being renewed.
+		r.certReports++
+		// A certificate that was valid earlier is probably being renewed.
+		return !r.hasLoggedIn.Load() && r.certReports >= max(minReports, len(r.urls))
 	case CodeNoSuchQueue:
 		r.missingReports++
-		return r.missingReports >= max(minMissingReports, len(r.urls))
+		return r.missingReports >= max(minReports, len(r.urls))
 	}
 	return !isTransient(err.Code)
 }

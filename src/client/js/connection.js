@@ -18,8 +18,9 @@ const MAX_BACKOFF_MS = 3000;
 const RESUME_BACKOFF_MS = 500;
 const STABLE_MS = 5000;
 const WARNING_INTERVAL_MS = 60000;
-// A node that is catching up may not know a queue yet, so several nodes must report that the queue does not exist.
-const MIN_MISSING_REPORTS = 3;
+// A node that is catching up may not know a queue yet, and one node may have a wrong certificate. These errors are
+// therefore permanent only after several attempts have reported them.
+const MIN_REPORTS = 3;
 const CLIENT_LIMIT = 620;
 const CANNOT_RESUME = 109;
 
@@ -177,6 +178,7 @@ class Reconnector {
   #connection;
   #outageTimer;
   #missingReports = 0;
+  #certificateReports = 0;
   #warnedAt = -Infinity;
   #isOutageLogged = false;
   #stopped = new AbortController();
@@ -265,10 +267,11 @@ class Reconnector {
   }
 
   #isPermanent({ code }) {
+    const { urls, lastSuccess } = this.#config;
+    const minReports = Math.max(MIN_REPORTS, urls.length);
     // A certificate that was valid earlier is probably being renewed.
-    if (code === Code.CERTIFICATE) return !this.#config.lastSuccess.hasLoggedIn;
-    if (code !== Code.NO_SUCH_QUEUE) return !isRetryable(code);
-    return ++this.#missingReports >= Math.max(MIN_MISSING_REPORTS, this.#config.urls.length);
+    if (code === Code.CERTIFICATE) return !lastSuccess.hasLoggedIn && ++this.#certificateReports >= minReports;
+    return code === Code.NO_SUCH_QUEUE ? ++this.#missingReports >= minReports : !isRetryable(code);
   }
 
   /** Adds context, such as the name of the queue or access key, and a remedy to a permanent error. */

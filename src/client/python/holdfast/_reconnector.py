@@ -41,7 +41,9 @@ TOPIC_PREFIX = "topics/"  # distinguishes a topic from a queue with the same nam
 WARN_AFTER_SECS = 5  # failed connection attempts are logged as a warning when they have lasted this long
 WARNING_INTERVAL_SECS = 60
 DECLARE_PROPAGATION_SECS = 5  # the time that another node may need to learn of a declared queue
-MIN_MISSING_REPORTS = 3  # a node that is catching up may not know a queue yet, so several must report it missing
+# A node that is catching up may not know a queue yet, and one node may have a wrong certificate. These errors are
+# therefore permanent only after several attempts have reported them.
+MIN_REPORTS = 3
 CANNOT_RESUME = 109
 INVALID_CAPACITY = 300
 TOO_MANY_CONNECTIONS = 620
@@ -119,6 +121,7 @@ class Reconnector:
         self._warn_at = self._loop.time() + WARN_AFTER_SECS
         self._has_warned = False
         self._missing_reports = 0
+        self._certificate_reports = 0
         self._stopped: asyncio.Future[HoldfastError | None] = self._loop.create_future()
         # The empty context keeps the task from retaining the request or the span of the first caller.
         self.done = asyncio.create_task(self._run(), context=contextvars.Context())
@@ -179,11 +182,14 @@ class Reconnector:
         return self._stopped.result()
 
     def _is_transient(self, error: HoldfastError) -> bool:
+        min_reports = max(MIN_REPORTS, len(self._cluster.urls))
         if error.code == Code.CERTIFICATE:
-            return self._cluster.has_connected  # a certificate that was valid earlier is probably being renewed
+            self._certificate_reports += 1
+            # A certificate that was valid earlier is probably being renewed.
+            return self._cluster.has_connected or self._certificate_reports < min_reports
         if error.code == Code.NO_SUCH_QUEUE and self._queue:
             self._missing_reports += 1
-            if self._missing_reports < max(MIN_MISSING_REPORTS, len(self._cluster.urls)):
+            if self._missing_reports < min_reports:
                 return True
             declared_at = self._cluster.declared_at.get(self._queue, -math.inf)
             return time.monotonic() < declared_at + DECLARE_PROPAGATION_SECS
