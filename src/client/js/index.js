@@ -210,8 +210,9 @@ class Destination {
     return this.#target.name;
   }
 
-  async publish(body, options) {
-    return (await this.publishWithResult(body, options)).id;
+  publish(body, options) {
+    // An await would keep the body in memory, beside its encoded copy, until the confirmation.
+    return this.publishWithResult(body, options).then(({ id }) => id);
   }
 
   async publishWithResult(body, { timeoutSecs = undefined, ...options } = {}) {

@@ -7,6 +7,8 @@ import { readdirSync } from "node:fs";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
 import { Client, Code, Retry, Snooze, connect } from "holdfast-mq";
 import { Tls } from "./node_modules/holdfast-mq/tls.js";
 import { ctl, long, testExamples, until } from "./examples.mjs";
@@ -126,6 +128,20 @@ test("the signal of publishMany also ends its wait for other pending messages", 
     results.map(({ error }) => error.code),
     [Code.TIMEOUT, Code.TIMEOUT],
   );
+});
+
+test("a pending publish does not keep its body beside the encoded copy", async (t) => {
+  const client = new Client({ urls: "wss://localhost:1", telemetry: false, closeTimeoutSecs: 0.001 });
+  t.after(() => client.close().catch(() => {}));
+  const body = new WeakRef({ to: "ada@example.org" });
+  client
+    .queue("js-unused")
+    .publish(body.deref())
+    .catch(() => {});
+  await sleep(0);
+  setFlagsFromString("--expose-gc");
+  runInNewContext("gc")();
+  assert.equal(body.deref(), undefined);
 });
 
 test("a blocked event loop does not use up the time limit of a publish", long, async (t) => {
