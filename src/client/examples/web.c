@@ -53,7 +53,7 @@ confirm(const struct holdfast_publish_result *result,
         void *context)
 {
     struct exchange *x = context;
-    x->status = error == NULL ? 202 : error->code == HOLDFAST_INVALID ? 400 : 503;
+    x->status = error == NULL ? 202 : 503;
     snprintf(x->text, sizeof x->text, "%.127s", error == NULL ? result->id : error->reason);
     event_active(x->confirmed, 0, 0);
 }

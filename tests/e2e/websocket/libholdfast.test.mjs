@@ -154,6 +154,15 @@ test("the web example publishes, and the worker example retries, rejects and shu
   assert.deepEqual([messages, dead_letter, saved_sessions], [1, 1, 0]);
 });
 
+test("the web example starts without its configuration, and responds with the status 503", async (t) => {
+  compileExample("web", "-levent", "-levent_pthreads");
+  const port = await freePort();
+  const web = spawn("./web", [String(port)], { cwd: cluster.dir, env: { ...env, HOLDFAST_URL: "" }, stdio: "ignore" });
+  t.after(() => web.kill("SIGKILL"));
+  const reply = await until(() => fetch(`http://127.0.0.1:${port}/`, { method: "POST", body: "ann@example.org" }));
+  assert.equal(reply.status, 503);
+});
+
 const hasSqlite = spawnSync("pkg-config", ["--exists", "sqlite3"]).status === 0;
 test(
   "the outbox example stores each row once, even if the relay repeats it",
