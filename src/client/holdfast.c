@@ -24,14 +24,16 @@ holdfast_connect(const struct holdfast_options *options,
                  struct holdfast **ret_client,
                  struct holdfast_error *error)
 {
-    int code = holdfast_create(options, ret_client, error);
+    struct holdfast *client;
+    *ret_client = NULL;
+    int code = holdfast_create(options, &client, error);
     if (code != 0)
         return code;
-    code = control_check_login(*ret_client, error);
-    if (code != 0) {
-        client_destroy(*ret_client);
-        *ret_client = NULL;
-    }
+    code = control_check_login(client, error);
+    if (code == 0)
+        *ret_client = client;
+    else
+        client_destroy(client);
     return code;
 }
 
