@@ -35,7 +35,8 @@ enum isolation_rule {
 struct consumer_policy {
     /* The consumer has none of the extensions of the base protocol. It sees a delivery count only if
      * the queue uses an extension, dispatch=auto fills it before the next consumer, and its
-     * capacity must be from 1 to max-subscriber-capacity. */
+     * capacity must be from 1 to max-subscriber-capacity. If it is lost without isolation, its
+     * oldest message returns last. */
     bool is_basic;
     /* The consumer is a link. Each delivery needs credit, and shares the connection's output buffer.
      * It always takes turns, because the selectors and groups of other links need a turn too. It

@@ -145,6 +145,19 @@ requeue_released(struct broker *b, struct message *m, enum return_cause cause, u
     return return_one(b, m, &back);
 }
 
+void
+requeue_lost(struct broker *b, struct message *m, uint64_t ready_ms, uint8_t kind)
+{
+    struct record_return back = {
+        .id = m->id,
+        .ready_ms = ready_ms,
+        .order = m->queue->next_order,
+        .cause = RETURN_INTERRUPTED,
+        .history_kind = kind,
+    };
+    return_one(b, m, &back);
+}
+
 uint64_t
 requeue_snoozed(struct broker *b, struct message *m, uint64_t delay_ms)
 {

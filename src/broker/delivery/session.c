@@ -7,6 +7,9 @@
 #include "broker/delivery/session.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
+#include "broker/backlog/delay.h"
+#include "broker/core/failures.h"
 #include "broker/core/internal.h"
 #include "broker/core/lifetime.h"
 #include "broker/core/outbox.h"
@@ -18,6 +21,7 @@
 #include "broker/tenant/authz.h"
 #include "queue/message/message_history.h"
 #include "queue/metadata_fields.h"
+#include "queue/snapshot/digest.h"
 
 #include <assert.h>
 
@@ -301,6 +305,32 @@ return_all_lost(struct broker *b, const struct session *x, uint8_t kind)
     }
 }
 
+/* Requeues the oldest message of a lost session so that it becomes ready just after the others,
+ * because it may have crashed a worker that runs one job at a time
+ * (decision "the oldest message returns last"). A later order number would not suffice, because a
+ * message with an ordered key keeps its own.
+ *
+ * With a fixed rule, several bad messages could take turns at the head of the queue forever. Half of
+ * the sessions that may be part of such a cycle therefore keep their order. */
+static void
+return_oldest_last(struct broker *b, const struct session *x, uint8_t kind)
+{
+    struct message *oldest = CONTAINER_OF(list_first(&x->unacked), struct message, in_unacked);
+    uint64_t delay_ms = 0;
+    bool may_be_cycle = delays_count_ready(b, consumer_of(x)->lq) > 0;
+    LIST_FOREACH (node, &x->unacked) {
+        const struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        /* The result stays within the jitter of the oldest message's own retry delay. */
+        uint32_t nth = (uint32_t)min_u64(message_attempts(m), message_attempts(oldest));
+        delay_ms = max_u64(delay_ms, message_backoff_ms(m, 0, nth));
+        may_be_cycle = may_be_cycle && message_attempts(m) > 1;
+    }
+    if (may_be_cycle && digest_mix(DIGEST_SEED, x->number) % 2 == 0)
+        return;
+    failures_add(oldest, kind, b->clock.time_ms);
+    requeue_lost(b, oldest, b->clock.time_ms + delay_ms + 1, kind);
+}
+
 /* Requeues the messages that a client had received when it ended a link whose policy is
  * CLOSE_FAILS_OLDEST. Most of them were only prefetched, so their deliveries count, but not as
  * failures or as losses (broker/delivery/isolation.h).
@@ -422,6 +452,8 @@ return_all_sent(struct broker *b,
         return_all_restored(b, x, history_kind_of(x), kept);
     else if (ending != ENDING_LOGOUT && isolation_applies_to(consumer))
         return_all_lost(b, x, history_kind_of(x));
+    else if (ending == ENDING_LOST && consumer->policy->is_basic && x->unacked_count > 1)
+        return_oldest_last(b, x, history_kind_of(x));
 }
 
 /* Ends a session and requeues its unacked messages, using the timestamp of the open

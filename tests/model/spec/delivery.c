@@ -64,6 +64,36 @@ order_return(struct copy *c, unsigned holder, bool has_failed)
         c->first_place = c->last_place;
 }
 
+/* See SESSIONS in holdfast-protocol(7). Retry delays that differ by more than their jitter decide the
+ * order themselves. */
+void
+order_check_lost(const struct copy *c)
+{
+    const struct object *q = c->queue;
+    const struct copy *oldest = c;
+    bool has_others = false, has_first_attempt = false;
+    if (c->lost_session == 0 || q->settings[MAX_DELIVERIES] < UNLIMITED)
+        return;
+    EACH_COPY (other, q) {
+        bool is_member = other->lost_session == c->lost_session;
+        if (is_member && other->state == IN_FLIGHT)
+            return; /* The last message of the session judges all of them. */
+        has_others |= !is_member && other->state == WAITING;
+        if (!is_member || other->state != WAITING)
+            continue;
+        oldest = other->assignment < oldest->assignment ? other : oldest;
+        has_first_attempt |= other->attempts_max == 1;
+    }
+    if (has_others && !has_first_attempt)
+        return;
+    EACH_COPY (other, q)
+        if (other->lost_session == c->lost_session && other->state == WAITING && other != oldest &&
+            (q->settings[RETRY_DELAY] == 0 || other->attempts_max == 1))
+            REQUIRE(other->ready_ms < oldest->ready_ms, "Live",
+                    "message %u of %s may have crashed its worker, and returns before message %u",
+                    oldest->content.m->serial, q->name, other->content.m->serial);
+}
+
 /* Message keys decide the order of an ordered queue, and the order between keys is approximate. */
 void
 order_check_next(const struct copy *c, bool is_delivery)

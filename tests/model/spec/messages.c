@@ -328,6 +328,7 @@ see_assignment(struct copy *c, const struct observation *o)
         rate_count_delivery(c->queue, c->content.m->key);
     }
     c->assignment = ++model.assignments;
+    c->lost_session = 0;
     set_state(c, IN_FLIGHT);
     for (struct copy *owed = model.owed; owed != NULL;
          owed = owed->next) /* A job in flight is not replaced. */
@@ -562,6 +563,9 @@ see_return(struct copy *c, const struct observation *o)
     enum actor_type by = model.consumers[holder].by;
     bool has_default = by != BY_AMQP091 && !c->is_polled && !line_has(model.line, "elsewhere");
     uint64_t min_ms = model.now_ms, max_ms = min_ms + back_off_ms(c, c->attempts_max, true, true);
+    if (model.now_ms < MAX_OF(c->held_until_ms, model.disrupted_until_ms) || c->settlements != 0 ||
+        model.now_ms >= c->since_ms + settings[ACK_TIMEOUT] || line_is(model.line, "consumer end"))
+        c->lost_session = 0; /* Something else than the end of its session may have returned it. */
     forget_overtaken_delay(c, o);
     /* The observation shows whether the command or something else has returned a doubtful message. */
     if (MIN_OF(policies_ttl_of(c), c->content.expiration_ms) < UNLIMITED &&
@@ -587,6 +591,7 @@ see_return(struct copy *c, const struct observation *o)
         min_ms = max_ms = model.now_ms + c->snooze_ms;
     start_waiting(c, o, min_ms, max_ms);
     order_return(c, holder, has_failed);
+    order_check_lost(c);
 }
 
 /* --- Failures: WHERE A FAILED MESSAGE GOES in holdfast-retries(7) --- */

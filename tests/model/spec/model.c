@@ -23,8 +23,10 @@ start_consumer(const struct line *l)
     consumer->queue->has_been_used = true;
     consumer->queue->has_had_selector |= line_has(l, "color");
     consumer->queue->has_used_keys |= l->by == BY_AMQP10; /* It treats keys as message groups. */
-    EACH_COPY (c, consumer->queue)
+    EACH_COPY (c, consumer->queue) {
         c->resumed_by = line_has(l, "resume") && c->holder == l->client ? l->client : 0;
+        c->lost_session = c->resumed_by != 0 ? 0 : c->lost_session;
+    }
     for (struct copy *c = model.gone; c != NULL; c = c->next)
         c->resumed_by = 0;
 }
@@ -58,6 +60,7 @@ end_consumer(const struct observation *o)
     /* An ack timeout closes the channel at once, and the client learns of it only after a commit. */
     bool is_timeout = o->is_by_server && consumer->overdue_ms != 0 && is_closing(consumer);
     uint64_t closed_ms = is_timeout ? consumer->overdue_ms : model.now_ms;
+    model.lost_sessions++;
     EACH_OBJECT (q) {
         q->has_lost_owner |= q->exclusive_to == o->client && o->is_connection;
         EACH_COPY (c, q)
@@ -65,6 +68,7 @@ end_consumer(const struct observation *o)
                 MAX_OF(c->held_until_ms, c->held_at_most_ms) == UNLIMITED) {
                 uint64_t end_ms = model.now_ms + (may_be_saved ? q->settings[SESSION_TIMEOUT] : 0);
                 c->held_until_ms = is_saved ? end_ms : closed_ms;
+                c->lost_session = is_saved && consumer->by == BY_BASE ? model.lost_sessions : 0;
                 /* A cancelled AMQP 0-9-1 consumer leaves its channel open. */
                 c->held_at_most_ms = o->remaining > 0 ? UNLIMITED : end_ms;
                 if (is_at_retry_limit) /* No leader has committed the rejection. */

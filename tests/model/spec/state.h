@@ -176,12 +176,13 @@ struct copy {
     unsigned assignment; /* The number of its last assignment, among all of the run. */
     bool is_unordered;   /* The model does not know when it is its turn. */
 
-    unsigned holder;          /* The client that has it in flight, or 0. */
-    unsigned unseen;          /* Its assignments that have not reached a client yet. */
-    unsigned resumed_by;      /* The client whose resume may still repeat it, or 0. */
-    uint64_t delivered_ms;    /* The time at which it has last reached a client. */
-    uint64_t overdue_ms;      /* The time of an ack timeout that has preceded its delivery, or 0. */
-    uint64_t held_until_ms;   /* The end of its lease or of its consumer. */
+    unsigned holder;        /* The client that has it in flight, or 0. */
+    unsigned unseen;        /* Its assignments that have not reached a client yet. */
+    unsigned lost_session;  /* The number of the base protocol's saved session that has it, or 0. */
+    unsigned resumed_by;    /* The client whose resume may still repeat it, or 0. */
+    uint64_t delivered_ms;  /* The time at which it has last reached a client. */
+    uint64_t overdue_ms;    /* The time of an ack timeout that has preceded its delivery, or 0. */
+    uint64_t held_until_ms; /* The end of its lease or of its consumer. */
     uint64_t held_at_most_ms; /* A later end, if an extension may have failed. */
     uint64_t snooze_ms;       /* The delay that its consumer has asked for, or NEVER. */
     unsigned settlements;     /* One bit for each enum settlement that a client has sent. */
@@ -362,7 +363,7 @@ extern struct model {
     struct archived archive[ARCHIVE_MAX];
     unsigned archive_count;
     struct copy *owed, *gone;
-    unsigned assignments;
+    unsigned assignments, lost_sessions;
 
     bool was_stored[SERIAL_MAX]; /* True if the publish of the message has certainly stored it. */
     uint64_t publish_ms[SERIAL_MAX]; /* The duration of that publish, which can delay its clocks. */
@@ -540,6 +541,9 @@ void messages_observe(struct object *q, const struct observation *o);
 void order_enter(struct copy *c, uint64_t ready_ms);
 /* Places a message that has returned. has_failed is true if its holder has asked for a retry. */
 void order_return(struct copy *c, unsigned holder, bool has_failed);
+/* Fails the run unless the oldest message of c's expired session returns last. Call it after c has
+ * returned. */
+void order_check_lost(const struct copy *c);
 /* Fails the run if another message had to be delivered, or else dropped, before this one. */
 void order_check_next(const struct copy *c, bool is_delivery);
 /* Fails the run if a delivery of a message with this key, which may be 0, exceeds a rate. */

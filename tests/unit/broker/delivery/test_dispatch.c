@@ -299,7 +299,7 @@ START_TEST(base_consumers_of_a_default_queue_are_never_restricted)
     start_workers(1, 10, false);
     run_for(66);
     ck_assert_uint_eq(crashes, 6);
-    ck_assert_uint_eq(workers[0].received, 70);
+    ck_assert_uint_eq(workers[0].received, 10 * crashes);
     expect_dead(CRASH, 0);
 }
 END_TEST

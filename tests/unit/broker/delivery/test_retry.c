@@ -516,6 +516,87 @@ START_TEST(restarts_of_a_library_use_up_no_attempts)
 }
 END_TEST
 
+/* Sends a job for each letter. The job "b" crashes its worker, and "v" has durability 0. */
+static void
+send_jobs(const char *letters, bool has_keys)
+{
+    for (size_t i = 0; letters[i] != '\0'; i++) {
+        const char body[] = {letters[i], '\0'}, key[] = {has_keys ? (char)('a' + i) : '\0', '\0'};
+        struct api_request *r = demo_request(API_SEND, 1, 1);
+        struct publish_fields *p = &r->send[0].publish;
+        fill_send(&r->send[0], "");
+        blob_put(p->body);
+        p->body = world_body(body, key);
+        p->fields.key_size = has_keys;
+        p->fields.durability = letters[i] != 'v';
+        rpc_free(&execute(&w, r)->rpc);
+    }
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, strlen(letters));
+}
+
+/* Runs a worker with this capacity until it meets a bad job. The next worker starts only after the
+ * session has expired and all retry delays have ended. */
+static void
+work_until_crash(uint32_t capacity, bool fails_over)
+{
+    struct request *login = world_login(&w, WORKER, ROLE_SUBSCRIBER);
+    login->login->has_capacity = true;
+    login->login->capacity = capacity;
+    world_log_in(&w, login, true);
+    commit();
+    const struct session *x =
+        CONTAINER_OF(tree_first(&world_queue(&w)->session_order), struct session, in_session_order);
+    for (;;) {
+        const struct message *m = CONTAINER_OF(list_first(&x->unacked), struct message, in_unacked);
+        if (memchr(m->body->data, 'b', m->fields.body_size) != NULL)
+            break;
+        nack(&m->id, OUTCOME_ACK);
+    }
+    broker_handle(w.b, &world_signal(RPC_CLOSED, WORKER)->rpc);
+    commit();
+    if (fails_over)
+        world_fail_over(&w);
+    for (int i = 0; i < 3; i++) {
+        world_tick(&w, 60000);
+        commit();
+    }
+}
+
+static const struct {
+    const char *jobs;
+    uint32_t capacity, crashes_max;
+    uint64_t retry_delay_secs;
+    bool is_ordered, fails_over;
+} crash_loops[] = {
+    {"bggggggg", 8, .crashes_max = 2},
+    {"bggggggg", 8, .crashes_max = 2, .fails_over = true},
+    {"bggggggg", 8, .crashes_max = 2, .retry_delay_secs = 5},
+    {"bggggggg", 8, .crashes_max = 2, .is_ordered = true},
+    {"bvgvgvgv", 8, .crashes_max = 2},
+    {"bbgbgbbg", 8, .crashes_max = 6},
+    /* If the oldest message always returned last, these bad jobs would take turns forever. */
+    {"bgb", 2, .crashes_max = 20},
+    {"bgggggggb", 8, .crashes_max = 20},
+    {"bggggbggggggggbgggggggg", 8, .crashes_max = 20},
+};
+
+START_TEST(a_job_that_crashes_a_plain_worker_holds_back_no_other_job)
+{
+    uint64_t bad = 0;
+    for (const char *job = crash_loops[_i].jobs; *job != '\0'; job++)
+        bad += *job == 'b';
+    set_setting(&w, SETTING_RETRY_DELAY_SECS, crash_loops[_i].retry_delay_secs);
+    if (crash_loops[_i].is_ordered)
+        set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
+    send_jobs(crash_loops[_i].jobs, crash_loops[_i].is_ordered);
+    for (uint32_t i = 0; i < crash_loops[_i].crashes_max; i++)
+        work_until_crash(crash_loops[_i].capacity, crash_loops[_i].fails_over);
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, bad);
+    ck_assert_uint_eq(world_queue(&w)->waiting.count, bad);
+    ck_assert_uint_eq(world_queue(&w)->totals.failed, world_queue(&w)->totals.requeued);
+}
+END_TEST
+
 START_TEST(the_attempts_of_a_dedicated_queue_outlast_five_minutes)
 {
     struct news n;
@@ -755,6 +836,8 @@ suite_retry(void)
     tcase_add_loop_test(tc, max_deliveries_means_the_same_for_every_consumer, 0,
                         5 * (CONSUMER_KIND_COUNT + 1));
     tcase_add_test(tc, restarts_of_a_library_use_up_no_attempts);
+    tcase_add_loop_test(tc, a_job_that_crashes_a_plain_worker_holds_back_no_other_job, 0,
+                        sizeof crash_loops / sizeof *crash_loops);
     tcase_add_test(tc, the_attempts_of_a_dedicated_queue_outlast_five_minutes);
     tcase_add_test(tc, the_messages_of_a_link_share_their_jitter);
     tcase_add_test(tc, a_plain_link_backs_off_after_one_immediate_retry);
