@@ -717,7 +717,7 @@ static void *
 read_nuls(void *client)
 {
     struct client_frame f = client_read(client);
-    while (f.opcode == WS_PING) /* The server pings a client that has been idle for 30 seconds. */
+    while (f.opcode == WS_PING) /* The server pings a client that has been idle for 25 seconds. */
         f = client_read(client);
     ck_assert_int_eq(f.opcode, WS_TEXT);
     ck_assert_uint_gt(f.payload.size, 6 * 200000);

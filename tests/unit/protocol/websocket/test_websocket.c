@@ -181,11 +181,11 @@ START_TEST(a_silent_client_is_pinged)
     log_in(1000);
     sockets.protocol->tick(&sockets.stream);
     ck_assert_uint_eq(output_unsent_bytes(&sockets.stream.out), 0);
-    ck_assert_uint_eq(sockets.stream.due_ms, 31000);
-    sockets.tick.now_ms = 31000;
+    ck_assert_uint_eq(sockets.stream.due_ms, 26000);
+    sockets.tick.now_ms = 26000;
     sockets.protocol->tick(&sockets.stream);
     expect(slice_of("\x89\x00", 2));
-    ck_assert_uint_eq(sockets.stream.due_ms, 61000);
+    ck_assert_uint_eq(sockets.stream.due_ms, 51000);
 }
 END_TEST
 
