@@ -60,7 +60,8 @@ conn_record_cutoff(struct conn *c, enum cutoff cutoff, const char *detail)
     if (cutoff == CUTOFF_NONE || c->state >= CONN_FLUSH)
         return;
     c->is_cut_off = true;
-    c->stream.discarded_bytes += c->rest.size + c->stream.partial.held_bytes;
+    c->stream.discarded_bytes +=
+        c->rest.size + (c->stream.partial.since_ms != 0 ? c->stream.partial.held_bytes : 0);
     conn_report_cutoff(c, find_main_login(c), cutoff, detail);
     LIST_FOREACH (node, &c->logins)
         CONTAINER_OF(node, struct login, in_conn)->account.cutoff = (uint8_t)cutoff;
