@@ -83,7 +83,7 @@ static bool
 is_finishing(const struct conn *c)
 {
     if (c->state == CONN_LINGER)
-        return c->resets || (c->is_stopping && socket_unacked_bytes(c->fd) > 0);
+        return c->reset_check_ms != 0 || (c->is_stopping && socket_unacked_bytes(c->fd) > 0);
     return c->state != CONN_DEAD && (c->state != CONN_FLUSH || c->resets || c->is_stopping);
 }
 

@@ -121,6 +121,9 @@ struct stream {
     /* If true, the connection ends with a TCP reset, even if the process dies, so that the next write
      * of a client that does not read fails (decision "reset at the end"). */
     bool ends_with_reset;
+    /* If true, the connection ends with a TCP reset too, but its client may also be waiting for the
+     * last replies. The protocol sets it when the node ends the connection of a publisher. */
+    bool may_ignore_replies;
     /* True once the client has published without asking for a reply. */
     bool publishes_unconfirmed;
     bool reads_output; /* True once the client has asked for confirms or for deliveries. */

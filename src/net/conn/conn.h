@@ -99,7 +99,7 @@ struct conn {
     bool resets : 1;      /* True if closing the socket resets the connection. */
     bool is_stopping : 1; /* True if new input is discarded, because the node stops. */
     bool is_parsing : 1;  /* True while the protocol may be using `rest`. */
-    /* True if the discarded input has contained an unconfirmed publish. */
+    /* True if the discarded input has contained a publish whose loss the client may not notice. */
     bool has_lost_publish : 1;
     bool is_cut_off : 1; /* True if the node has ended the connection (conn_cutoff.c). */
     bool is_counted : 1; /* True if the close was counted in closes_total. */

@@ -414,6 +414,8 @@ end_discarding(struct conn *c, const char *cause)
 {
     /* A client that has closed its direction can write nothing more, but may still read. */
     conn_set_reset(c, false);
+    c->stream.may_ignore_replies = false;
+    c->reset_check_ms = 0;
     if (c->state == CONN_LINGER || (c->state == CONN_FLUSH && strcmp(cause, END_OF_STREAM) != 0))
         conn_drop(c, cause);
     else
@@ -451,4 +453,6 @@ conn_discard(struct conn *c)
         end_discarding(c, end);
     else if (c->state == CONN_LINGER)
         conn_want_write(c, false); /* TLS may have asked to write, but the output has ended. */
+    if (end == NULL && c->state != CONN_DEAD && conn_is_losing_writes(c))
+        conn_try_reset(c);
 }

@@ -15,9 +15,9 @@
  *      ▼         ▼
  *    DEAD ◄──────┘     from any state: an error, a timeout or a slow consumer
  *
- * A connection with stream.ends_with_reset sends no FIN. It stays in LINGER only until its output has
- * reached the client. An unconfirmed publish in the discarded input resets any connection at once
- * (decision "reset at the end").
+ * A connection with stream.ends_with_reset or stream.may_ignore_replies sends no FIN. It stays in
+ * LINGER only until its output has reached the client. An unconfirmed publish in the discarded input
+ * resets any connection at once (decision "reset at the end").
  *
  * Invariants:
  * - C1: The protocol is called only between the end of the TLS handshake and FLUSH. It

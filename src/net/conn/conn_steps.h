@@ -159,7 +159,10 @@ void conn_after_append(struct conn *c, uint64_t start);
 /* Writes as much output as the socket accepts. Moves from CONN_FLUSH to CONN_LINGER
  * when all output is sent. */
 void conn_flush(struct conn *c);
-/* Resets a connection in CONN_LINGER if its output has left, and otherwise schedules another try. */
+/* Returns true if the node has discarded input of a client with stream.may_ignore_replies. */
+bool conn_is_losing_writes(const struct conn *c);
+/* Resets a connection if its output has left, and otherwise schedules another try. The connection is
+ * in CONN_LINGER, or in CONN_FLUSH if conn_is_losing_writes() is true. */
 void conn_try_reset(struct conn *c);
 /* Sends an RPC_PROGRESS for the login, unless memory is exhausted. */
 void conn_report_progress(struct conn *c, struct login *login);

@@ -32,6 +32,10 @@
 /* The time in which a client can read the last output before its writes fail. Many libraries stop
  * reading after a failed write. */
 #define RESET_GRACE_MS  100
+/* The same time for a client whose publishes the node discards meanwhile. */
+#define WRITER_GRACE_MS 20
+/* The size of a close_notify record, which is the answer of a client that reads. */
+#define TLS_ALERT_BYTES 31
 
 void
 conn_report_progress(struct conn *c, struct login *login)
@@ -165,15 +169,35 @@ write_out(struct conn *c)
     output_compact(&c->stream.out);
 }
 
+bool
+conn_is_losing_writes(const struct conn *c)
+{
+    return c->stream.may_ignore_replies &&
+           c->stream.discarded_bytes > (c->ssl != NULL ? TLS_ALERT_BYTES : 0);
+}
+
 /* A reset ends the retransmissions, so it waits for the acknowledgement of a client that reads. Any
  * other client can learn of the end only from its next write, which must fail. */
+static bool
+may_reset(const struct conn *c, uint64_t now_ms)
+{
+    size_t unsent = socket_unsent_bytes(c->fd);
+    if (!c->stream.reads_output && !c->stream.may_ignore_replies)
+        return unsent == 0;
+    size_t unacked = socket_unacked_bytes(c->fd);
+    if (!conn_is_losing_writes(c))
+        return unacked == 0 && now_ms >= c->last_write_ms + RESET_GRACE_MS;
+    /* If output is unsent although none is in transit, the client has left its window closed. */
+    return unacked == unsent && (unsent > 0 || now_ms >= c->last_write_ms + WRITER_GRACE_MS);
+}
+
 void
 conn_try_reset(struct conn *c)
 {
     uint64_t now_ms = worker_now_ms(c->worker);
-    if (c->stream.reads_output
-            ? now_ms >= c->last_write_ms + RESET_GRACE_MS && socket_unacked_bytes(c->fd) == 0
-            : socket_unsent_bytes(c->fd) == 0) {
+    if (may_reset(c, now_ms)) {
+        c->has_lost_publish |= conn_is_losing_writes(c);
+        conn_set_reset(c, true);
         conn_drop(c, "reset");
         return;
     }
@@ -205,7 +229,7 @@ shut_down(struct conn *c)
     if (!c->stream.is_revoked)
         c->ends_ms = worker_now_ms(c->worker) + LINGER_MS;
     conn_set_deadline(c);
-    if (c->resets)
+    if (c->resets || c->stream.may_ignore_replies)
         conn_try_reset(c);
     else if (!c->stream.awaits_client_close && shutdown(c->fd, SHUT_WR) != 0)
         conn_drop(c, "reset by the client");

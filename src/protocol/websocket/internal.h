@@ -88,4 +88,14 @@ websocket_close(struct stream *s, uint16_t code, enum ending ending)
     s->ending = ending;
 }
 
+/* Ends the connection for a reason of the node, for which the protocol has no close code. */
+static inline void
+websocket_cut_off(struct stream *s)
+{
+    const struct websocket *ws = s->state;
+    s->may_ignore_replies = ws->phase == WEBSOCKET_OPEN && ws->control == NULL &&
+                            ws->source.role == ROLE_PUBLISHER && ws->closing_code == 0;
+    s->ending = ENDING_SILENT;
+}
+
 #endif

@@ -289,15 +289,30 @@ client_expect_close(struct client *c, unsigned code)
     ck_assert_uint_eq((unsigned)f.payload.data[0] << 8 | f.payload.data[1], code);
 }
 
-void
-client_expect_end(struct client *c)
+static void
+expect_close_notify(struct client *c)
 {
     struct client_frame f = client_read(c);
     ck_assert_int_eq(f.opcode, -1);
     ck_assert_uint_eq(c->in.size - c->in_at, 0);
     ck_assert_msg(c->was_clean, "the stream ended without close_notify");
+}
+
+void
+client_expect_end(struct client *c)
+{
     char byte;
+    expect_close_notify(c);
     ck_assert_int_eq(recv(c->fd, &byte, 1, 0), 0); /* Expect a FIN and not a reset. */
+}
+
+void
+client_expect_reset(struct client *c)
+{
+    char byte;
+    expect_close_notify(c);
+    ck_assert_int_eq(recv(c->fd, &byte, 1, 0), -1);
+    ck_assert_int_eq(errno, ECONNRESET);
 }
 
 void

@@ -93,6 +93,9 @@ void client_expect_close(struct client *c, unsigned code);
 /* Asserts that no more data arrives and that both TLS and TCP are shut down cleanly. */
 void client_expect_end(struct client *c);
 
+/* Works like client_expect_end(), but expects a TCP reset after the end of TLS. */
+void client_expect_reset(struct client *c);
+
 /* Discards frames until the connection ends in any way. */
 void client_expect_gone(struct client *c);
 

@@ -140,7 +140,7 @@ START_TEST(drain_waits_for_unconfirmed_publishes)
     pthread_mutex_lock(&rig.lock);
     net_drain(rig.net, 600000);
     pthread_mutex_unlock(&rig.lock);
-    client_expect_end(&idle);
+    client_expect_reset(&idle);
     client_free(&idle);
     rig_release(&rig);
     expect("ok\n");

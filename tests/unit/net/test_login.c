@@ -324,7 +324,7 @@ START_TEST(core_can_close_a_connection_silently)
 {
     client_login(&client, rig.port, "publisher");
     rig_send_bare(&rig, rig_last_conn(&rig), RPC_CLOSE);
-    client_expect_end(&client);
+    client_expect_reset(&client);
     rig_await_closed(&rig, 1);
 }
 END_TEST

@@ -205,7 +205,7 @@ START_TEST(a_drain_closes_all_within_its_time)
     rig_await_closed(&rig, 1); /* The first connection closes early. */
     ck_assert_uint_lt(test_now_ms() - start, 700);
     for (int i = 0; i < 20; i++) {
-        client_expect_end(&many[i]);
+        client_expect_reset(&many[i]);
         client_free(&many[i]);
     }
     ck_assert_uint_ge(test_now_ms() - start, 500);
