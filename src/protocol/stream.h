@@ -114,7 +114,8 @@ struct stream {
     /* Why the server ends the connection. It may stay CUTOFF_NONE if `ending` or is_revoked implies
      * the reason, or if the protocol ends the connection in response to RPC_CLOSE or end(). */
     enum cutoff cutoff;
-    /* A static text for the log that explains the ending, or NULL. */
+    /* A text for the log that explains the ending, or NULL. src/net reads it when the protocol call
+     * that has set `ending` returns. */
     const char *close_detail;
     /* If true, the end of stream follows the last output only when the client closes or writes. */
     bool awaits_client_close;

@@ -22,6 +22,15 @@
 #define SHA1_BYTES  20
 #define ACCEPT_SIZE 28 /* The base64 size of 20 bytes. */
 
+#define ONLY_WEBSOCKET "This port serves only WebSocket. "
+#define BAD_LINE       ONLY_WEBSOCKET "The request line must be 'GET /QUEUE HTTP/1.1'."
+#define BAD_HOST       "The request needs exactly one valid Host header."
+#define BAD_KEY        "The request needs exactly one Sec-WebSocket-Key of 16 bytes in base64."
+#define BAD_VERSION    "The request needs exactly one Sec-WebSocket-Version, which must be 13."
+#define TOO_LONG       "The request has more than 8192 bytes or 64 lines of headers."
+
+_Static_assert(LIMIT_HTTP_HEADER_BYTES == 8192 && LIMIT_HTTP_HEADERS == 64, "update TOO_LONG");
+
 /* The values collected from the headers so far. */
 struct header {
     struct slice path;
@@ -44,71 +53,83 @@ is_valid_key(struct slice key)
            base64_is_valid(key);
 }
 
-/* Records one header. Returns false if the request must be rejected. */
-static bool
+static const char *
+unless(bool is_valid, const char *reason)
+{
+    return is_valid ? NULL : reason;
+}
+
+/* Records one header. This and the following functions return the reason for a refusal, or NULL. */
+static const char *
 use_header(struct header *h, struct slice name, struct slice value)
 {
     if (header_token_equal(name, "host"))
-        return ++h->hosts == 1 && header_split_host(value, &h->host);
+        return unless(++h->hosts == 1 && header_split_host(value, &h->host), BAD_HOST);
     if (header_token_equal(name, "upgrade")) {
         h->has_upgrade = h->has_upgrade || header_list_has(value, "websocket");
-        return true;
+        return NULL;
     }
     if (header_token_equal(name, "connection")) {
         h->has_connection = h->has_connection || header_list_has(value, "upgrade");
-        return true;
+        return NULL;
     }
     if (header_token_equal(name, "sec-websocket-version"))
-        return ++h->versions == 1 && slice_equal_text(value, "13");
+        return unless(++h->versions == 1 && slice_equal_text(value, "13"), BAD_VERSION);
     if (header_token_equal(name, "sec-websocket-key")) {
         h->key = value;
-        return ++h->keys == 1 && is_valid_key(value);
+        return unless(++h->keys == 1 && is_valid_key(value), BAD_KEY);
     }
     if (header_token_equal(name, "origin")) {
         h->origin = value;
-        return ++h->origins == 1;
+        return unless(++h->origins == 1, "The request has more than one Origin header.");
     }
     if (header_token_equal(name, "sec-websocket-extensions")) {
         extensions_read(value, &h->deflate);
-        return true;
+        return NULL;
     }
-    if (header_token_equal(name, "content-length"))
-        return slice_equal_text(value, "0");
-    return !header_token_equal(name, "transfer-encoding");
+    bool has_body = header_token_equal(name, "content-length")
+                        ? !slice_equal_text(value, "0")
+                        : header_token_equal(name, "transfer-encoding");
+    return unless(!has_body, "A WebSocket upgrade request must not have a body.");
 }
 
-static bool
+static const char *
 read_header(struct header *h, struct slice line)
 {
     struct slice name;
     struct slice value;
-    return header_split_line(line, &name, &value) && use_header(h, name, value);
+    return header_split_line(line, &name, &value) ? use_header(h, name, value)
+                                                  : "The request has a malformed header line.";
 }
 
-static bool
+static const char *
 read_request_line(struct slice line, struct slice *ret_path)
 {
     static const char begin[] = "GET /", end[] = " HTTP/1.1";
     size_t around = strlen(begin) + strlen(end);
     if (line.size < around || !slice_begins_with(line, begin) ||
         memcmp(slice_end(line) - strlen(end), end, strlen(end)) != 0)
-        return false;
+        return BAD_LINE;
     *ret_path = slice_of(line.data + strlen(begin), line.size - around);
-    return memchr(ret_path->data, ' ', ret_path->size) == NULL &&
-           memchr(ret_path->data, '?', ret_path->size) == NULL;
+    if (memchr(ret_path->data, ' ', ret_path->size) != NULL)
+        return BAD_LINE;
+    return unless(memchr(ret_path->data, '?', ret_path->size) == NULL,
+                  "The URL must not have a query. Credentials and options belong in the login.");
 }
 
-/* Parses the text from the request line to the CR LF of the last header. Returns true
- * if it is a valid upgrade request. */
-static bool
+/* Parses the text from the request line to the CR LF of the last header. */
+static const char *
 read_head(struct slice header, struct header *h)
 {
-    if (!read_request_line(header_next_line(&header), &h->path))
-        return false;
-    for (unsigned count = 0; header.size > 0; count++)
-        if (count == LIMIT_HTTP_HEADERS || !read_header(h, header_next_line(&header)))
-            return false;
-    return h->hosts == 1 && h->keys == 1 && h->versions == 1 && h->has_upgrade && h->has_connection;
+    const char *reason = read_request_line(header_next_line(&header), &h->path);
+    for (unsigned count = 0; reason == NULL && header.size > 0; count++)
+        reason = count == LIMIT_HTTP_HEADERS ? TOO_LONG : read_header(h, header_next_line(&header));
+    if (reason != NULL)
+        return reason;
+    if (!h->has_upgrade || !h->has_connection)
+        return ONLY_WEBSOCKET "The request lacks 'Upgrade: websocket' or 'Connection: Upgrade', "
+                              "which a proxy must pass on.";
+    return h->hosts == 0 ? BAD_HOST : h->keys == 0 ? BAD_KEY : unless(h->versions > 0, BAD_VERSION);
 }
 
 enum http_outcome
@@ -117,12 +138,14 @@ http_parse(struct slice data, struct http_upgrade *ret_upgrade, size_t *ret_used
     size_t seen = data.size < LIMIT_HTTP_HEADER_BYTES ? data.size : LIMIT_HTTP_HEADER_BYTES;
     const uint8_t *end = seen == 0 ? NULL : memmem(data.data, seen, "\r\n\r\n", 4);
     struct slice header = slice_of(data.data, end == NULL ? seen : (size_t)(end - data.data) + 2);
-    if (header_is_invalid(header))
-        return HTTP_REFUSE;
-    if (end == NULL)
-        return seen == LIMIT_HTTP_HEADER_BYTES ? HTTP_REFUSE : HTTP_NEED_MORE;
     struct header h = {0};
-    if (!read_head(header, &h))
+    if (header_is_invalid(header))
+        ret_upgrade->refusal = ONLY_WEBSOCKET "The data is not an HTTP request.";
+    else if (end == NULL && seen < LIMIT_HTTP_HEADER_BYTES)
+        return HTTP_NEED_MORE;
+    else
+        ret_upgrade->refusal = end == NULL ? TOO_LONG : read_head(header, &h);
+    if (ret_upgrade->refusal != NULL)
         return HTTP_REFUSE;
     *ret_upgrade = (struct http_upgrade){
         .host = h.host,
@@ -161,7 +184,7 @@ http_accept(const struct http_upgrade *upgrade, struct bytes *out)
 {
     uint8_t accept[ACCEPT_SIZE];
     if (!accept_value(upgrade->key, accept)) {
-        http_refusal(out);
+        http_refusal("The server could not compute Sec-WebSocket-Accept.", out);
         return;
     }
     bytes_put_text(out, "HTTP/1.1 101 Switching Protocols\r\n"
@@ -180,13 +203,16 @@ http_accept(const struct http_upgrade *upgrade, struct bytes *out)
 }
 
 void
-http_refusal(struct bytes *out)
+http_refusal(const char *reason, struct bytes *out)
 {
-    bytes_put_text(out, "HTTP/1.1 400 Bad Request\r\n"
-                        "Content-Type: text/plain\r\n"
-                        "Content-Length: 12\r\n"
-                        "Connection: close\r\n"
-                        "Sec-WebSocket-Version: 13\r\n" /* RFC 6455 section 4.4 */
-                        "\r\n"
-                        "Bad request\n");
+    bytes_printf(out,
+                 "HTTP/1.1 400 Bad Request\r\n"
+                 "Content-Type: text/plain\r\n"
+                 "X-Content-Type-Options: nosniff\r\n"
+                 "Content-Length: %zu\r\n"
+                 "Connection: close\r\n"
+                 "Sec-WebSocket-Version: 13\r\n" /* RFC 6455 section 4.4 */
+                 "\r\n"
+                 "%s\n",
+                 strlen(reason) + 1, reason);
 }

@@ -22,19 +22,20 @@ struct http_upgrade {
     uint8_t server_max_window_bits;
     /* True if the response must include server_max_window_bits. */
     bool reply_window_bits;
+    const char *refusal; /* For HTTP_REFUSE, a static sentence with the reason. */
 };
 
 /* Parses the input received so far. For HTTP_UPGRADE, fills in ret_upgrade and sets
- * *ret_used to the size of the request. Returns HTTP_REFUSE if the request is not a
- * valid upgrade or exceeds LIMIT_HTTP_HEADER_BYTES. Input that cannot begin an HTTP
- * request is refused immediately. */
+ * *ret_used to the size of the request. Returns HTTP_REFUSE and sets only
+ * ret_upgrade->refusal if the request is not a valid upgrade or exceeds
+ * LIMIT_HTTP_HEADER_BYTES. Input that cannot begin an HTTP request is refused immediately. */
 enum http_outcome http_parse(struct slice data, struct http_upgrade *ret_upgrade, size_t *ret_used);
 /* Appends the 101 response. If compression is negotiated, the response always includes
  * server_no_context_takeover and client_no_context_takeover, so no connection needs its
  * own window. */
 void http_accept(const struct http_upgrade *upgrade, struct bytes *out);
-/* Appends a 400 response with Connection: close. */
-void http_refusal(struct bytes *out);
+/* Appends a 400 response with Connection: close, whose body is the line `reason`. */
+void http_refusal(const char *reason, struct bytes *out);
 /* Derives a queue name from a host name. If host has at least two dots or is
  * LABEL.domain, writes its first label to out in lower case (at most 63 bytes). domain
  * is the configured queue domain.

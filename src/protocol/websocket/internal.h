@@ -11,6 +11,8 @@
 /* The estimated size of a short reply, and of the result of one entry of a batch. */
 #define REPLY_SMALL 128
 
+#define REFUSAL_BYTES 320
+
 /* The maximum of stream.unresponsive_ms for a subscriber that answers pings. */
 #define PINGED_UNRESPONSIVE_MS 10000
 
@@ -33,6 +35,8 @@ struct websocket_thread_context {
     /* The output that was compressed in the event loop iteration that began at deflated_ms. */
     size_t deflated_bytes;
     uint64_t deflated_ms;
+    /* The reason for the latest refused upgrade. src/net logs it before it parses other input. */
+    char refusal[REFUSAL_BYTES];
 };
 
 struct websocket {
@@ -68,6 +72,9 @@ struct websocket {
 /* Handles the HTTP upgrade request and returns the number of bytes consumed. Returns 0
  * while the request is incomplete. Ends the connection if the request is rejected. */
 size_t websocket_upgrade(struct stream *s, const uint8_t *data, size_t size);
+/* Responds to the upgrade request with status 400 and the sentence `reason`, and ends the connection.
+ * reason becomes stream.close_detail. */
+void websocket_refuse(struct stream *s, const char *reason);
 /* Implements protocol.deliver(). Takes ownership of rpc. */
 void websocket_deliver(struct stream *s, struct rpc_msg *rpc);
 /* Writes the reply of reply_format_result(). Borrows r and output. */

@@ -8,8 +8,53 @@
 #include "protocol/http/request.h"
 #include "protocol/websocket/handshake.h"
 
+#include <stdio.h>
 #include <string.h>
 #include <strings.h>
+
+/* A refusal repeats at most this much of a value from the request. */
+#define SHOWN_BYTES 128
+
+static void
+reject(struct stream *s, enum cutoff cutoff, const char *reason)
+{
+    s->cutoff = cutoff;
+    s->close_detail = reason;
+    s->ending = ENDING_SILENT;
+}
+
+void
+websocket_refuse(struct stream *s, const char *reason)
+{
+    http_refusal(reason, output_begin(&s->out));
+    reject(s, CUTOFF_REFUSED, reason);
+}
+
+/* Refuses the upgrade with a reason that has `value` between two texts. */
+static void
+refuse_value(struct stream *s, const char *before, struct slice value, const char *after)
+{
+    struct websocket_thread_context *context = s->thread_context;
+    char shown[SHOWN_BYTES + 1] = "";
+    for (size_t i = 0; i < value.size && i < SHOWN_BYTES; i++)
+        shown[i] = value.data[i] >= ' ' && value.data[i] <= '~' ? (char)value.data[i] : '?';
+    (void)snprintf(context->refusal, sizeof context->refusal, "%s%s%s", before, shown, after);
+    websocket_refuse(s, context->refusal);
+}
+
+static void
+refuse_unknown_queue(struct stream *s, const struct http_upgrade *upgrade)
+{
+    struct slice path = upgrade->path;
+    if (path.size == 0)
+        refuse_value(s, "The host name '", upgrade->host,
+                     "' selects no existing queue. Create the queue, or name one in the path.");
+    else if (path.data[path.size - 1] == '/')
+        refuse_value(s, "The path '/", path, "' names no queue. Remove the slash at its end.");
+    else
+        refuse_value(s, "The queue or topic '", path,
+                     "' does not exist. Check the path of the URL, or create the queue.");
+}
 
 /* Returns true if origin is in the space-separated list allowed, or if that list is
  * empty. A missing origin is also allowed, because only browsers send one. */
@@ -27,8 +72,8 @@ is_origin_allowed(const char *allowed, struct slice origin)
     return false;
 }
 
-/* Returns true if the listener has a filter and the upgrade request has not passed it. The response
- * has then been written. */
+/* Returns true if the listener has a filter and the upgrade request has not passed it. The connection
+ * has then been ended. */
 static bool
 is_filtered(struct stream *s, struct slice header)
 {
@@ -37,10 +82,11 @@ is_filtered(struct stream *s, struct slice header)
     struct http_framing framing;
     if (context->options.filter == NULL)
         return false;
-    if (http_request_read(header, &request, &framing) == 0)
-        return http_filter_respond(context->options.filter, &request, output_begin(&s->out));
-    http_refusal(output_begin(&s->out));
-    return true;
+    if (http_request_read(header, &request, &framing) != 0)
+        websocket_refuse(s, "The request is not valid HTTP.");
+    else if (http_filter_respond(context->options.filter, &request, output_begin(&s->out)))
+        reject(s, CUTOFF_REFUSED, "holdfastd --dev does not allow the request's Host or Origin.");
+    return s->ending != ENDING_NONE;
 }
 
 static enum status
@@ -93,6 +139,30 @@ begin(struct stream *s, const struct http_upgrade *upgrade)
     ws->phase = WEBSOCKET_LOGIN;
 }
 
+/* Accepts or refuses a well-formed upgrade request, whose text is `header`. */
+static void
+respond(struct stream *s, const struct http_upgrade *upgrade, struct slice header)
+{
+    const struct websocket_thread_context *context = s->thread_context;
+    if (is_filtered(s, header))
+        return;
+    forwarded_apply(s, header);
+    if (!is_origin_allowed(context->options.allowed_origins, upgrade->origin)) {
+        refuse_value(s, "The Origin '", upgrade->origin, "' is not listed in allowed-origins.");
+        return;
+    }
+    /* Clients take status 400 as final, so the temporary failures get no response. */
+    enum status status = select_target(s, upgrade);
+    if (status == ST_OK)
+        begin(s, upgrade);
+    else if (status == ST_AGAIN)
+        reject(s, CUTOFF_REFUSED, "The queue already has max-tasks connections.");
+    else if (status == ST_NOTLEADER)
+        reject(s, CUTOFF_NODE, "This node does not know the queue, but may lag behind the leader.");
+    else
+        refuse_unknown_queue(s, upgrade);
+}
+
 /* Returns true if the incomplete upgrade request should be parsed now. That is the case
  * if this is the first input, if the new input contains the end of a line, or if the
  * request exceeds the size limit. The check avoids parsing the entire request again for
@@ -115,34 +185,9 @@ websocket_upgrade(struct stream *s, const uint8_t *data, size_t size)
     struct http_upgrade upgrade = {0};
     size_t used = 0;
     enum http_outcome outcome = http_parse(slice_of(data, size), &upgrade, &used);
-    if (outcome == HTTP_NEED_MORE && size <= LIMIT_HTTP_HEADER_BYTES)
-        return 0;
-    if (outcome == HTTP_UPGRADE && is_filtered(s, slice_of(data, used - strlen("\r\n")))) {
-        s->ending = ENDING_SILENT;
-        return used;
-    }
-    if (outcome == HTTP_UPGRADE)
-        forwarded_apply(s, slice_of(data, used - strlen("\r\n")));
-    enum status status = ST_NOTFOUND;
-    const struct websocket_thread_context *context = s->thread_context;
-    if (outcome == HTTP_UPGRADE &&
-        is_origin_allowed(context->options.allowed_origins, upgrade.origin))
-        status = select_target(s, &upgrade);
-    if (status == ST_OK) {
-        begin(s, &upgrade);
-        return used;
-    }
-    /* ST_AGAIN means that the queue is at its connection limit. The base protocol then
-     * closes the connection without a response. */
-    if (status == ST_AGAIN) {
-        s->cutoff = CUTOFF_REFUSED;
-        s->close_detail = "The queue already has max-tasks connections.";
-    } else if (status == ST_NOTLEADER) {
-        s->cutoff = CUTOFF_NODE;
-        s->close_detail = "This node does not know the queue, but may lag behind the leader.";
-    } else {
-        http_refusal(output_begin(&s->out));
-    }
-    s->ending = ENDING_SILENT;
+    if (outcome == HTTP_REFUSE)
+        websocket_refuse(s, upgrade.refusal);
+    else if (outcome == HTTP_UPGRADE)
+        respond(s, &upgrade, slice_of(data, used - strlen("\r\n")));
     return used;
 }

@@ -45,8 +45,8 @@ test("the SQS and admin ports answer /readyz and close, and the WebSocket port r
     const { status, text } = await connection.ask(CHECK + CHECK);
     assert.deepEqual([status, text, (await connection.ask()).status], [200, "ok\n", 0]);
   }
-  assert.equal((await ask(node.url.replace("wss", "https"), CHECK)).status, 400);
   assert.doesNotMatch(logs(), /auth\.failed|proxy\.rejected|client\.re/);
+  assert.equal((await ask(node.url.replace("wss", "https"), CHECK)).status, 400);
 });
 
 test("every protocol and holdfastctl work through HAProxy, and the audit log has the real client", async () => {

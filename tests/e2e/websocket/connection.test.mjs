@@ -156,6 +156,7 @@ everywhere("a request that is not a WebSocket upgrade receives a complete 400 re
       assert.match(text, /\r\nsec-websocket-version: 13\r\n/i, name);
       const [head, body] = text.split("\r\n\r\n");
       assert.equal(Number(/content-length: *(\d+)/i.exec(head)[1]), body.length, name);
+      assert.match(body, /^[A-Z][ -~]{20,}\.\n$/, name);
     }),
   );
 });

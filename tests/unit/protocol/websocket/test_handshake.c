@@ -273,7 +273,7 @@ END_TEST
 START_TEST(refusal_is_a_complete_http_response)
 {
     struct bytes out = {0};
-    http_refusal(&out);
+    http_refusal("A reason.", &out);
     const char *text = text_of(&out);
     ck_assert_int_eq(strncmp(text, "HTTP/1.1 400 ", 13), 0);
     ck_assert_ptr_nonnull(strstr(text, "\r\nConnection: close\r\n"));
