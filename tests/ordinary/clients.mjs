@@ -35,6 +35,7 @@ export const CLIENTS = {
   spring: { protocol: "amqp091", graceSecs: 5, ...java("WithSpring") },
   jms: { protocol: "amqp", graceSecs: Infinity, ...java("WithJms") },
   boto3: { protocol: "sqs", ...python("with_boto3") },
+  plain: { protocol: "base", ...python("with_plain") },
   c: { protocol: "websocket", graceSecs: 20, toolchain: "c", command: [`${root}/build/tests/ordinary/with-library`] },
   go: { protocol: "websocket", graceSecs: 20, toolchain: "go", command: ["go/program"] },
   javascript: { protocol: "websocket", graceSecs: 20, ...javascript("with_library") },

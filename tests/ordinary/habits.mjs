@@ -124,10 +124,27 @@ export const HABITS = {
     await s.waitUntilFinished(10 * FOLLOWED_SECS);
   },
 
+  /** Two jobs crash the worker, which is replaced each time. The last worker can run them. */
+  async crash(s) {
+    s.explainedAlarms.push("no-consumer", "deliveries-failing", "HoldfastDeliveriesFailing", ...WAITING);
+    await s.startPublisher();
+    const jobs = repeat(22, (_, i) => s.submit(0, 100, [0, 3].includes(i) ? "crash" : ""));
+    for (const job of jobs) job.startsMax = Infinity;
+    await s.waitUntilSent();
+    for (let crashes = 0; jobs.filter((job) => job.isFinished).length < 20; crashes++) {
+      assert.ok(crashes < 8, "the crashing jobs hold back the others");
+      await s.startWorker({ CRASHES: "1" });
+      await s.waitUntil(() => s.worker.status, "the worker has crashed");
+    }
+    await s.startWorker();
+    await s.waitUntilFinished();
+  },
+
   /** The publisher never reads. At each disconnection, only the publishes that are on their way may be lost. */
   async "restart-unconfirmed"(s, { restart }) {
     const submit = () => (s.submit().startsMax = Infinity);
-    await s.start();
+    const isBase = s.client.protocol === "base";
+    await s.start({ NO_CONFIRMS: "1" });
     await s.settle();
     s.explainedAlarms.push(...WAITING);
     await meetRestart(s, restart, () => (submit(), sleep(UNCONFIRMED_EVERY_MS)));
@@ -135,7 +152,7 @@ export const HABITS = {
     const { disconnections } = s.publisher;
     console.log(`note ${s.name}: ${lost} of ${s.jobs.length} publishes were lost in ${disconnections} disconnections`);
     assert.ok(disconnections > 0, "the publisher has not noticed the restart");
-    assert.ok(lost <= disconnections * (s.route === "haproxy" ? 3 : 1), `${lost} publishes were lost`);
+    assert.ok(lost <= disconnections * (s.route === "haproxy" ? 3 : isBase ? 2 : 1), `${lost} publishes were lost`);
     s.isRestarting = false;
   },
 
@@ -161,8 +178,8 @@ export const HABITS = {
   },
 };
 
-// The PHP program has only the habit of a publisher without confirms.
-const ALL = Object.keys(CLIENTS).filter((name) => name !== "php");
+// The programs for PHP and for the plain WebSocket protocol have only the habits that name them.
+const ALL = Object.keys(CLIENTS).filter((name) => !["php", "plain"].includes(name));
 const LIBRARIES = ["c", "go", "javascript", "python"];
 const except = (...names) => ALL.filter((name) => !names.includes(name));
 const MAIN = except("pika-threaded", "py-amqp");
@@ -172,7 +189,7 @@ export const FULL = [
   ["restart-job", "direct", LIBRARIES],
   ["restart", "direct", LIBRARIES],
   ["restart", "haproxy", MAIN],
-  ["restart-unconfirmed", "direct", ["php"]],
+  ["restart-unconfirmed", "direct", ["php", "plain"]],
   ["restart-unconfirmed", "haproxy", ["php"]],
   // A blocking pika worker would miss its heartbeats for longer than its protocol allows.
   ["long-job", "direct", except("pika", ...LIBRARIES)],
@@ -184,12 +201,13 @@ export const FULL = [
   ["no-ack", "haproxy", ["py-amqp"]],
   ["no-prefetch", "direct", ["pika", "py-amqp"]],
   ["slow-link", "slow-link", MAIN],
-  ["prefetch", "direct", ALL],
+  ["prefetch", "direct", [...ALL, "plain"]],
   ["prefetch", "haproxy", ["pika", "spring", "jms"]],
   ["blocked-loop", "direct", ["javascript"]],
   ["blocked-loop", "haproxy", ["javascript"]],
   ["job", "direct", ["pika", "amqplib", "boto3"]],
   ["follow-up", "small-node", ["amqplib"]],
+  ["crash", "direct", ["plain"]],
   ["sigterm-late", "direct", ["celery", "jms", ...LIBRARIES]],
   ["sigterm", "direct", MAIN],
 ];
@@ -199,7 +217,7 @@ export const SHORT = [
   ["restart-job", "direct", ["c", "python"]],
   ["restart", "direct", ["javascript"]],
   ["restart", "haproxy", ["pika", "amqplib"]],
-  ["restart-unconfirmed", "direct", ["php"]],
+  ["restart-unconfirmed", "direct", ["php", "plain"]],
   ["restart-unconfirmed", "haproxy", ["php"]],
   ["prefetch", "direct", ["pika", "celery"]],
   ["prefetch", "haproxy", ["pika"]],
@@ -211,5 +229,6 @@ export const SHORT = [
   ["never-reads", "direct", ["py-amqp"]],
   ["slow-link", "slow-link", ["amqplib", "c"]],
   ["follow-up", "small-node", ["amqplib"]],
+  ["crash", "direct", ["plain"]],
   ["sigterm", "direct", ["pika", "python"]],
 ];

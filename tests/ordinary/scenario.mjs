@@ -48,6 +48,7 @@ export class Scenario {
       const urls = server.addresses(this.route);
       this.server = server;
       this.env = server.environment(this.route === "slow-link" ? await this.#startSlowLink(urls) : urls);
+      if (this.client.protocol === "base") await server.ctl("queue", "create", this.name);
       await play(this);
       // A client that was cut off while it was busy or idle may notice that only when it uses its connection again.
       await this.settle();
@@ -70,6 +71,7 @@ export class Scenario {
   #start(label, command, env) {
     return inTurn(async () => {
       const program = new Program(this.name, label, command, env);
+      program.isTerminated = Boolean(env?.CRASHES); // Its exit is expected.
       this.#programs.push(program);
       program.on("line", (line) => this.#onLine(program, label, line));
       program.on("exit", (status) => program.isTerminated || this.fail(`the ${label} has exited with ${status}`));
