@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "broker/core/dead_letters.h"
 #include "queue/forward_fields.h"
+#include "queue/message/earlier_ttl.h"
 #include "queue/message/requeue.h"
 #include "queue/metadata.h"
 #include "queue/topic/subscription.h"
@@ -73,9 +74,9 @@ limit_warning(const struct queue *q, const uint64_t *values, struct blob *metada
         return NULL;
     if (is_tightened(q, values, SETTING_RETENTION_SECS))
         return "the shorter retention-secs may delete pending messages";
-    /* New metadata comes from policies_plan(), which spares the pending messages. */
+    /* New metadata comes from policies_plan(), which lets messages keep their own time to live. */
     if (values[SETTING_MESSAGE_TTL_MS] < q->settings[SETTING_MESSAGE_TTL_MS] &&
-        metadata == q->metadata)
+        (metadata == q->metadata || earlier_ttl_is_extended(q)))
         return "the shorter message-ttl-ms may remove pending messages";
     if (starts_dropping(q, values, lag))
         return "with on-overflow=drop-head, the length limit may remove pending messages";

@@ -61,6 +61,16 @@ earlier_ttl_until_ms(struct slice map)
     return all.count > 0 ? all.items[all.count - 1].until_ms : 0;
 }
 
+bool
+earlier_ttl_is_extended(const struct queue *q)
+{
+    const struct periods all = read_periods(metadata_slice(q->metadata));
+    for (unsigned i = 0; i < all.count && !queue_forwards(q); i++)
+        if (all.items[i].ttl_ms < q->settings[SETTING_MESSAGE_TTL_MS])
+            return true;
+    return false;
+}
+
 /* --- Changes --- */
 
 /* Joins a period with the next one. Their messages get the longer time to live. */
@@ -88,15 +98,9 @@ earlier_ttl_add(const struct queue *q, uint64_t ttl_ms, uint64_t now_ms, struct 
 {
     const uint64_t old_ms = q->settings[SETTING_MESSAGE_TTL_MS];
     struct periods all = read_periods(metadata_slice(q->metadata));
-    struct forward_target target;
-    bool forwards =
-        queue_forwards(q) || forward_target_get(q->name, slice_of(map->data, map->size), &target);
     all.items[all.count++] = (struct period){max_u64(now_ms, q->earlier_ttl_until_ms), old_ms};
     if (q->counts.messages - q->counts.dead + queue_lag(q->state, q) == 0)
         all.count = 0;
-    /* The time that a message has gained must outlast the next change. */
-    for (unsigned i = 0; i < all.count && !forwards; i++)
-        all.items[i].ttl_ms = max_u64(all.items[i].ttl_ms, max_u64(old_ms, ttl_ms));
     for (unsigned i = all.count; i > 1; i--)
         if (all.items[i - 2].ttl_ms == all.items[i - 1].ttl_ms)
             join(&all, i - 2);

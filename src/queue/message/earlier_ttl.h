@@ -17,6 +17,10 @@ struct backlog_segment;
 /* Returns the end of the last period in a queue's metadata, or 0 if there is none. */
 uint64_t earlier_ttl_until_ms(struct slice map);
 
+/* Returns true if messages of q may live longer than the time to live of their period, because the
+ * current one is longer. A shorter one takes that time from them again. */
+bool earlier_ttl_is_extended(const struct queue *q);
+
 /* Ends the current period of q at now_ms, and stores the periods in `map`, which q is about to get
  * together with the time to live ttl_ms. If q has no message that could wait, removes them instead. */
 void earlier_ttl_add(const struct queue *q, uint64_t ttl_ms, uint64_t now_ms, struct bytes *map);

@@ -68,6 +68,17 @@ test("a delay queue forwards its messages although its policy is deleted and cre
   assert.equal(problemOf("delay"), undefined);
 });
 
+test("a time to live applies again when its policy returns, and the change warns of that", async () => {
+  await ch.assertQueue("bounded");
+  setPolicy("bounded", { "message-ttl": 4000 });
+  await fill("bounded", 3);
+  ctl("policy delete bounded --yes");
+  const waits = show("bounded").messages > 0;
+  const { warning } = setPolicy("bounded", { "message-ttl": 4000 });
+  if (waits) assert.match(warning, /may remove pending messages/);
+  await until(() => show("bounded").messages === 0);
+});
+
 test("an expired or dropped message is deleted only if its route leads nowhere", async () => {
   await ch.assertExchange("unbound", "fanout");
   const lossy = {

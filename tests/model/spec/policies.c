@@ -118,8 +118,8 @@ put_settings(const struct object *q, const struct arguments *a, uint64_t *settin
         a->has[KEY_TIMEOUT] ? MAX_OF((timeout_ms + 999) / 1000, 1) * 1000 : UNLIMITED;
 }
 
-/* A message keeps the time to live that it had when it entered its queue. It gains from a longer one, unless
- * its queue forwards. */
+/* A message keeps the time to live that it had when it entered its queue. It gains from a longer one while
+ * that applies, unless its queue forwards. */
 uint64_t
 policies_ttl_of(const struct copy *c)
 {
@@ -132,15 +132,13 @@ policies_ttl_of(const struct copy *c)
 }
 
 static void
-replace_ttl(struct object *q, uint64_t ttl_ms, bool forwards)
+replace_ttl(struct object *q)
 {
     const uint64_t old_ms = q->settings[MESSAGE_TTL];
     REQUIRE(q->earlier_ttl_count < COUNT_OF(q->earlier_ttls), "Script", "it has too many changes");
     q->earlier_ttls[q->earlier_ttl_count++] = (struct earlier_ttl){model.now_ms, old_ms};
     if (count_in(q, WAITING) + count_in(q, IN_FLIGHT) + lag_of(q, NULL) == 0)
         q->earlier_ttl_count = 0;
-    for (unsigned i = 0; i < q->earlier_ttl_count && !forwards; i++)
-        q->earlier_ttls[i].ttl_ms = MAX_OF(q->earlier_ttls[i].ttl_ms, MAX_OF(old_ms, ttl_ms));
 }
 
 /* A length limit that names no overflow leaves an operator's reject-publish as it is. */
@@ -161,7 +159,7 @@ change_queue(struct object *q, const struct arguments *a)
     if (keeps_rejecting(q, a))
         after[ON_OVERFLOW] = before[ON_OVERFLOW];
     if (before[MESSAGE_TTL] != after[MESSAGE_TTL] && after[MESSAGE_TTL] != q->settings[MESSAGE_TTL])
-        replace_ttl(q, after[MESSAGE_TTL], q->exchange != NULL || a->has[KEY_EXCHANGE]);
+        replace_ttl(q);
     for (enum setting id = 0; id < SETTINGS; id++)
         q->settings[id] = before[id] != after[id] ? after[id] : q->settings[id];
     q->ttl_set_ms = model.now_ms;
