@@ -633,11 +633,28 @@ dead_letters(struct problem_text *s, const struct problem_subject *of)
 }
 
 static void
+explain_blocked_expiry(struct problem_text *s, const struct queue *q)
+{
+    bytes_put_text(&s->cause,
+                   "The oldest message never expires, because it arrived while the queue "
+                   "had no time to live. It holds back the expiry of all later ones.");
+    bytes_printf(&s->next,
+                 "Run 'holdfastctl queue set %s message-ttl-ms=%" PRIu64 "', which %s all overdue "
+                 "messages at once. If the queue should have a consumer, start that instead.",
+                 q->name, q->settings[SETTING_MESSAGE_TTL_MS],
+                 queue_forwards(q) ? "forwards" : "deletes");
+}
+
+static void
 no_consumer(struct problem_text *s, const struct problem_subject *of)
 {
     const struct queue_sample *f = of->queue;
     bytes_printf(&s->text, "%s waiting with no consumer.",
                  phrase_counted(f->waiting, "message").text);
+    if (f->is_expiry_blocked && queue_of(of) != NULL) {
+        explain_blocked_expiry(s, queue_of(of));
+        return;
+    }
     bytes_printf(&s->cause,
                  "No consumer is connected, and nothing has been delivered for at least %s.",
                  phrase_duration(sample_age_ms(f->delivered_ms, of->now_ms)).text);

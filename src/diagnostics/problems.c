@@ -242,6 +242,14 @@ check_failing(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
         set(p, PROBLEM_FAILING, series, f->failing_since_ms);
 }
 
+/* Returns true if the queue should forward its messages when they expire, but cannot. They may be the
+ * dead letters of a retry loop. */
+static bool
+is_blocked_delay_queue(const struct queue_sample *f)
+{
+    return f->forwards && f->is_expiry_blocked;
+}
+
 /* Sets at most one of the problems "no-consumer", "growing" and "backlog".
  *
  * Dead letters from other queues and messages in delay queues should wait, and raise none of these
@@ -257,7 +265,8 @@ static void
 check_waiting(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
 {
     uint64_t since_ms = now_ms - f->oldest_age_ms;
-    bool is_late = f->oldest_age_ms >= WAIT_MS && !f->has_foreign_dead_letter &&
+    bool is_late = f->oldest_age_ms >= WAIT_MS &&
+                   (!f->has_foreign_dead_letter || is_blocked_delay_queue(f)) &&
                    !f->is_delay_queue && f->unreadable_segments == 0 && !f->is_delivery_paused &&
                    f->rate_limited_until_ms <= now_ms && f->move_phase == FENCE_NONE &&
                    uuid_is_zero(&f->import_task);
@@ -278,7 +287,7 @@ dead_letter_severity(const struct queue_sample *f, uint64_t now_ms)
 {
     /* A queue with a consumer or a time to live takes care of the dead letters that it receives. */
     if (f->dead == 0 && is_recent(f->forwarded_ms, now_ms) && f->consumers + f->polls == 0 &&
-        !f->is_delay_queue)
+        !f->is_delay_queue && !is_blocked_delay_queue(f))
         return SEVERITY_WARN;
     if (f->dead + f->dead_elsewhere == 0 || f->is_forwarding ||
         !(is_recent(f->dead_lettered_ms, now_ms) || f->is_stopped_by_dead))

@@ -204,6 +204,8 @@ sample_read_queue(struct queue_sample *f,
     f->forwards = queue_forwards(q);
     f->is_forwarding = forward_is_flowing(q);
     f->is_delay_queue = forward_is_delay_queue(q);
+    f->is_expiry_blocked =
+        q->settings[SETTING_MESSAGE_TTL_MS] != SETTING_NO_LIMIT && forward_has_lasting_head(q);
     f->has_failing_schedule = schedule_first_failing(q) != NULL;
     f->rejection_code = rejection_code(b, q, now_ms);
     f->dedup_ids = q->dedups.count;

@@ -49,6 +49,8 @@ struct queue_sample {
     bool is_subscription_dlq; /* True for a subscription's dead-letter queue. */
     bool is_delivery_paused;  /* True after `queue pause`. */
     bool is_cut_off;          /* True if its consumers were cut off in CUTOFFS_MANY rounds. */
+    /* True if the queue has a message-ttl-ms, but forward_has_lasting_head(). */
+    bool is_expiry_blocked;
     /* An enum consumer_limit: the limit that one of the last checked sessions was at. The health
      * monitor sets it. */
     uint8_t consumer_limit;

@@ -180,21 +180,22 @@ forward_queue_fini(struct leader_queue *lq)
     lq->forward.forwarder = NULL;
 }
 
-/* Returns true if the oldest message is older than the queue's time to live, or has arrived after its
- * removal. It then holds back all others until a consumer takes it. */
-static bool
-has_lasting_head(const struct queue *q)
+bool
+forward_has_lasting_head(const struct queue *q)
 {
-    return q->earlier_ttl_until_ms != 0 && q->counts.with_ttl == 0 &&
-           q->counts.messages > q->counts.dead &&
-           queue_ttl_ms(q, backlog_first_received_ms(q)) == SETTING_NO_LIMIT;
+    if (q->earlier_ttl_until_ms == 0 || q->counts.messages == q->counts.dead)
+        return false;
+    const struct message *head = waiting_first(q);
+    if (q->counts.with_ttl > 0 || q->counts.dead > 0)
+        return head != NULL && message_ttl_end_ms(head) == UINT64_MAX;
+    return queue_ttl_ms(q, backlog_first_received_ms(q)) == SETTING_NO_LIMIT;
 }
 
 bool
 forward_is_delay_queue(const struct queue *q)
 {
     return queue_has_ttl(q) && q->counts.in_flight == 0 && ledger_removed(q, REMOVED_ACKED) == 0 &&
-           queue_forwards(q) && !has_lasting_head(q);
+           queue_forwards(q) && !forward_has_lasting_head(q);
 }
 
 /* Returns one of the held_count + 1 cursors, or NULL if it has nothing to do. */

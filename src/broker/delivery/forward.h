@@ -50,6 +50,10 @@ void forward_step(struct broker *b, struct leader_queue *lq);
 /* Forwards new dead letters in the rest of the current turn, so that the client's next request finds
  * them. Does nothing if the queue has a backlog of them. The request must already have its reply. */
 void forward_now(struct broker *b, struct leader_queue *lq);
+/* Returns true if the oldest message is older than the queue's time to live, or has arrived after its
+ * removal. It then holds back the expiry of all others until a consumer takes it. Also works on a
+ * follower. */
+bool forward_has_lasting_head(const struct queue *q);
 /* Returns true if the queue's messages are meant to wait for their expiry, because it forwards them
  * and has never had a consumer's ack. Also works on a follower. */
 bool forward_is_delay_queue(const struct queue *q);

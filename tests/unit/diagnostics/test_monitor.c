@@ -3,6 +3,7 @@
 #include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/diagnostics/suites.h"
 
+#include "broker/core/changes.h"
 #include "broker/core/work.h"
 #include "broker/lifecycle/topics.h"
 #include "broker/operator/fence.h"
@@ -11,8 +12,10 @@
 #include "diagnostics/browse.h"
 #include "diagnostics/problem_text.h"
 #include "diagnostics/report.h"
+#include "queue/metadata_fields.h"
 #include "queue/record/format_version.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -673,6 +676,29 @@ START_TEST(idle_queues_are_visited_rarely_but_problems_begin_and_end_on_time)
 }
 END_TEST
 
+START_TEST(a_message_that_never_expires_is_named_as_the_cause_of_a_wait)
+{
+    char period[64];
+    send_text(&w, "older than the policy", 0);
+    set_setting(&w, SETTING_MESSAGE_TTL_MS, 5000);
+    (void)snprintf(period, sizeof period, "%" PRIu64 ":%" PRIu64, broker_cluster_time_ms(w.b),
+                   (uint64_t)SETTING_NO_LIMIT);
+    broker_metadata_set_attribute(w.b, world_queue(&w), METADATA_EARLIER_TTL,
+                                  slice_from_text(period));
+    pass_seconds(1);
+    send_text(&w, "held back", 0);
+    pass_seconds(61);
+    report_problems(new_report(), NULL, NULL);
+    expect("The oldest message never expires");
+    expect("holdfastctl queue set demo message-ttl-ms=5000");
+
+    set_setting(&w, SETTING_MESSAGE_TTL_MS, 5000);
+    pass_seconds(2);
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, 0);
+    ck_assert_uint_eq(monitor.queue_problems[PROBLEM_NO_CONSUMER][SEVERITY_WARN], 0);
+}
+END_TEST
+
 START_TEST(more_unused_queues_cause_no_more_visits_and_a_rejection_is_noticed_at_once)
 {
     for (int i = 1; i < 70 * MONITOR_IDLE_QUEUES; i++) {
@@ -851,6 +877,7 @@ suite_monitor(void)
     tcase_add_test(tc, the_third_lost_consumer_is_an_outage);
     tcase_add_test(tc, a_scan_of_many_queues_resumes_after_its_next_queue_is_deleted);
     tcase_add_test(tc, idle_queues_are_visited_rarely_but_problems_begin_and_end_on_time);
+    tcase_add_test(tc, a_message_that_never_expires_is_named_as_the_cause_of_a_wait);
     tcase_add_test(tc, more_unused_queues_cause_no_more_visits_and_a_rejection_is_noticed_at_once);
     tcase_add_test(tc, the_growth_of_a_topic_without_subscriptions_ends_within_three_minutes);
     tcase_add_test(tc, a_subscription_without_a_queue_requests_a_scan_of_its_topic);
