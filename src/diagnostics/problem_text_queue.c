@@ -910,10 +910,12 @@ dropped(struct problem_text *s, const struct problem_subject *of)
                  phrase_counted(drops.count, "message").text,
                  phrase_duration(sample_age_ms(drops.last_ms, of->now_ms)).text);
     if (q->purpose == PURPOSE_HOLDING && drops.rules == 1u << DROP_DEAD_ROUTE) {
-        bytes_put_text(&s->cause, "They became due while their delayed exchange did not exist.");
+        bytes_put_text(&s->cause, "When they became due, their delayed exchange did not exist, or "
+                                  "had no binding for them.");
         advise(s, of,
-               "Declare the exchange without auto-delete, and keep it while messages wait. If the "
-               "loss is intended, run 'holdfastctl queue set NAME expect-drops=yes'.");
+               "Keep the exchange, its queues and their bindings while messages wait, and declare "
+               "them without auto-delete. If the loss is intended, run 'holdfastctl queue set NAME "
+               "expect-drops=yes'.");
         return;
     }
     put_drop_rules(&s->cause, q, drops.rules);

@@ -6,7 +6,6 @@
 #include "queue/backlog/backlog.h"
 #include "queue/message/earlier_ttl.h"
 #include "queue/snapshot/snapshot_write.h"
-#include "queue/topic/holding.h"
 #include "queue/undo_records.h"
 
 #define RULE(rule) (1u << (rule))
@@ -85,9 +84,9 @@ rules_of(const struct message *m, enum removal_reason reason)
         return RULE(DROP_MAX_DELIVERIES);
     if (reason == REMOVED_OVERFLOWED)
         return RULE(DROP_MAX_LENGTH);
-    /* If the delayed exchange exists, it counts the message as unroutable, as it does without a delay. */
+    /* The publisher of a delayed message has got a confirm instead of a return. */
     if (reason == REMOVED_UNROUTABLE && q->purpose == PURPOSE_HOLDING)
-        return holding_exchange_of(q->state, q) == NULL ? RULE(DROP_DEAD_ROUTE) : 0;
+        return RULE(DROP_DEAD_ROUTE);
     /* The publisher of a message that was to be forwarded at its own expiry expects no deletion. */
     if (reason == REMOVED_UNROUTABLE) {
         bool has_ttl = queue_ttl_end_ms(q, message_entered_ms(m), message_waiting_since_ms(m)) <=

@@ -96,7 +96,7 @@ test("paged-out messages outlast an exclusive queue, an auto-delete exchange and
   await until(() => !exists(holding("deployed")));
 });
 
-test("a due message takes the alternate exchange, or is counted as unroutable without a problem", async () => {
+test("a due message takes the alternate exchange, or is counted as unroutable and reported", async () => {
   await declare("lost", "direct");
   await declare("spare", "direct", { alternateExchange: "amq.fanout" });
   await bind("spare", "amq.fanout");
@@ -104,10 +104,8 @@ test("a due message takes the alternate exchange, or is counted as unroutable wi
   await get(ch, "spare");
   await until(() => ctl("topic show lost").unroutable === 1 && show(holding("lost")).messages === 0);
   assert.equal((await ch.checkQueue("spare")).messageCount, 0);
-  assert.deepEqual(
-    ctl("problems").problems.filter(({ queue }) => queue !== undefined),
-    [],
-  );
+  assert.match((await until(() => problemOf(holding("lost")))).cause, /had no binding for them/);
+  assert.equal(problemOf(holding("spare")), undefined);
 });
 
 test("a due message waits for a full queue", async () => {

@@ -109,6 +109,24 @@ test("an expired or dropped message is deleted only if its route leads nowhere",
   assert.equal(show("rejected").dead_letter, 1);
 });
 
+test("a delay queue with x-expires reports a route that leads nowhere, and a reply queue does not", async () => {
+  const route = { deadLetterExchange: "", deadLetterRoutingKey: "mistyped" };
+  setPolicy("brief", { "dead-letter-exchange": "nothing" });
+  const quiet = {
+    "brief-transient": { durable: false },
+    "brief-auto-delete": { autoDelete: true },
+    "brief-exclusive": { exclusive: true, ...route },
+  };
+  const reported = { "brief-delay": { durable: false, ...route }, "brief-delay-by-policy": {} };
+  for (const [queue, options] of Object.entries({ ...quiet, ...reported })) {
+    await ch.assertQueue(queue, { expires: 600000, messageTtl: 1, ...options });
+    await fill(queue, 1);
+    await until(() => show(queue).ledger.unroutable === 1);
+  }
+  for (const queue of Object.keys(reported)) await until(() => problemOf(queue));
+  for (const queue of Object.keys(quiet)) assert.equal(problemOf(queue), undefined, queue);
+});
+
 test("a binding that was removed with its key keeps the expired messages", async () => {
   const key = { id: "binder", secret: ctl("key create binder --allow *:publish,consume").secret };
   await ch.assertExchange("revoked", "direct", { autoDelete: true });
