@@ -2,7 +2,7 @@
 import { runCommand } from "./api.js";
 import { connectionCode, loadAddresses } from "./connect.js";
 import { h } from "./dom.js";
-import { route, splitHost } from "./format.js";
+import { count, route, splitHost } from "./format.js";
 import { chosenHost, hasHosts } from "./hosts.js";
 import { buttonRow, confirmAction, button, closeButton, copyButton, detailList, field, form } from "./parts.js";
 import { openDialog } from "./screen.js";
@@ -49,8 +49,9 @@ export function openNewSubscriptionDialog(topic) {
   openCreateDialog("subscription", { topic, vhost: splitHost(topic)[0] }, subscriptionFields);
 }
 
-/** Returns a delete button that requires confirmation. contents describes the data that will be lost. */
-export function deleteButton(kind, name, contents) {
+/** Returns a delete button that requires confirmation. contents describes the data that will be lost, and delayed is
+ * the number of messages in delayed exchanges that may need the object. */
+export function deleteButton(kind, name, contents, delayed = 0) {
   const confirmation = {
     title: `Delete the ${kind} ${name}?`,
     text: [
@@ -58,6 +59,7 @@ export function deleteButton(kind, name, contents) {
       kind === "exchange"
         ? "Its bound queues remain. "
         : "Its credentials are revoked and its clients are disconnected. ",
+      delayed > 0 && `Up to ${count(delayed, "delayed message")} will reach no queue, and be deleted when due. `,
       "This cannot be undone.",
     ],
     verb: `Delete it with ${contents}`,

@@ -245,7 +245,7 @@ export function queueScreen(name) {
         settings(queue),
         storage(queue),
         tagList(queue),
-        mayDelete && deleteButton(queue.kind, name, count(messageCount(queue), "message")),
+        mayDelete && deleteButton(queue.kind, name, count(messageCount(queue), "message"), queue.exchange_delayed),
       ),
     );
   }

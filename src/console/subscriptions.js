@@ -94,7 +94,7 @@ function unbindButton({ subscription: name, topic, from_exchange, binding_keys }
   const confirmation = {
     title: `Unbind ${name} from ${topic}?`,
     text: from_exchange
-      ? `This deletes the bindings with these routing keys: ${binding_keys}. The destination and its messages remain.`
+      ? `This deletes the bindings with these routing keys: ${binding_keys}. The destination and its messages remain, but it gets none that are still delayed.`
       : "The queue receives no more messages from the topic, including its lag. The queue and its messages remain.",
     verb: "Unbind",
     async work() {

@@ -3,11 +3,12 @@
 
 #include "base/minmax.h"
 #include "queue/forward_fields.h"
+#include "queue/topic/holding.h"
 #include "queue/topic/subscription.h"
 #include "queue/work_steps.h"
 
 #define BY_KEY_HASH  2   /* The hash of the queues that forward by key. All other hashes are odd. */
-#define UPSTREAM_MAX 256 /* The topics that senders_have_dead_letters_for() examines. */
+#define UPSTREAM_MAX 256 /* The topics that a search for the senders of a queue examines. */
 
 static uint32_t
 hash_name(struct slice name)
@@ -165,6 +166,37 @@ senders_have_dead_letters_for(const struct state *s, const struct queue *q)
                 return true;
     }
     return false;
+}
+
+static uint64_t
+count_held(const struct state *s, const struct queue *exchange)
+{
+    const struct queue *q = holding_is_needed(exchange) ? holding_queue_of(s, exchange) : NULL;
+    return q != NULL ? q->counts.messages : 0;
+}
+
+uint64_t
+senders_count_delayed(const struct state *s, const struct queue *q)
+{
+    struct upstream u = {.count = 1, .all = {q}};
+    uint64_t count = 0;
+    unsigned forwarders = 0; /* Thousands of queues can have the same dead-letter exchange. */
+    for (uint32_t i = 0; i < u.count; i++) {
+        const struct queue *to = u.all[i], *from = NULL;
+        count += count_held(s, to);
+        const struct subscription *sub = subscription_first_of(s, slice_from_text(to->name));
+        for (; sub != NULL && (i == 0 || u.count <= UPSTREAM_MAX); sub = subscription_next_of(sub))
+            if (!add_upstream(&u, sub->topic))
+                count += count_held(s, sub->topic);
+        while (to->topic != NULL && forwarders < UPSTREAM_MAX &&
+               (from = senders_next_forwarder(s, to, from)) != NULL) {
+            forwarders++;
+            if (from->topic != NULL)
+                (void)add_upstream(&u, from);
+        }
+    }
+    q->state->work_steps += WORK_VISIT_STEPS * forwarders;
+    return count;
 }
 
 static int

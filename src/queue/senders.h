@@ -38,6 +38,12 @@ senders_may_forward_by_key(const struct state *s, const struct queue *from, cons
  * topics. Also returns true if too many topics lead to q to check them all. Leader only. */
 bool senders_have_dead_letters_for(const struct state *s, const struct queue *q);
 
+/* Returns the number of delayed messages that may reach the queue or exchange q. These are all messages
+ * in the holding queues (queue/topic/holding.h) of q and of the exchanges that lead to it, whatever
+ * their routing keys are. Of the exchanges that lead to q through others, it examines a bounded
+ * number. Leader only. */
+uint64_t senders_count_delayed(const struct state *s, const struct queue *q);
+
 /* Returns true if the index agrees with the metadata of q, which must be in a state. */
 bool senders_are_current(const struct queue *q);
 

@@ -772,6 +772,22 @@ describe("the console", () => {
     ctl("queue", "delete", "board", "--yes");
   });
 
+  it("warns of delayed messages before it deletes their queue or exchange", async (t) => {
+    t.after(closeAll);
+    const channel = await openChannel(await connect(served.amqp));
+    await channel.assertExchange("later", "x-delayed-message", { arguments: { "x-delayed-type": "fanout" } });
+    await channel.assertQueue("reminders");
+    await channel.bindQueue("reminders", "later", "");
+    for (const body of "ab") await publish(channel, "later", "", body, { headers: { "x-delay": 3600000 } });
+    for (const [path, kind] of Object.entries({ "queue/reminders": "queue", "topic/later": "exchange" })) {
+      await tab.visit(path, `Delete this ${kind}`);
+      await tab.click(`Delete this ${kind}`);
+      await tab.sees("Up to 2 delayed messages will reach no queue");
+      await tab.answer(/^Delete it with/);
+    }
+    ctl("queue", "delete", "_amqp.delayed.later", "--yes");
+  });
+
   it("shows exchanges, bindings and channels under their original names, as text", async (t) => {
     t.after(closeAll);
     const [exchange, queue] = ["Shop:<b>Paid</b>", "<img src=x>@host"];

@@ -34,6 +34,7 @@
 #include "node/certificates.h"
 #include "node/members.h"
 #include "queue/message/bulk.h"
+#include "queue/senders.h"
 #include "queue/topic/subscription.h"
 
 #include <stdlib.h>
@@ -471,6 +472,14 @@ put_definition(struct json_writer *w, const struct queue *q)
     bytes_fini(&unused);
 }
 
+static void
+put_exchange_delayed(struct report *r, const struct queue *q)
+{
+    uint64_t count = senders_count_delayed(r->state, q);
+    if (count > 0)
+        json_put_u64(&r->w, "exchange_delayed", count);
+}
+
 /* Stores the settings that q would have if nobody had chosen any. */
 static void
 get_defaults(const struct command *command, const struct queue *q, uint64_t *ret_values)
@@ -499,6 +508,7 @@ handle_queue_inspect(struct command *command)
     dead_route_report(&r.w, NULL, q);
     command_put_holder(command, &r.w, NULL, q);
     put_definition(&r.w, q);
+    put_exchange_delayed(&r, q);
     rank_tasks(&tasks, q, 0);
     put_tasks(command, &r.w, &tasks);
     json_array_begin(&r.w, "settings");
@@ -574,6 +584,7 @@ handle_topic_inspect(struct command *command)
     struct report r = begin(command);
     report_topic(&r, q);
     put_definition(&r.w, q);
+    put_exchange_delayed(&r, q);
     json_object_end(&r.w);
     command_done(command);
 }

@@ -18,6 +18,7 @@
 #include "diagnostics/report.h"
 #include "queue/fence.h"
 #include "queue/message/ledger.h"
+#include "queue/senders.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
 #include "queue/work_steps.h"
@@ -313,11 +314,12 @@ command_reply_delete(struct command *command, const struct queue *q, enum queue_
     }
     char stored[STORED_NAME_BYTES + 1]; /* The deletion can free q. */
     const char *name = name_plain_text(memcpy(stored, q->name, strlen(q->name) + 1));
+    const uint64_t delayed = senders_count_delayed(command_state(command), q);
     /* A queue and a topic can have the same name, so a repeated `queue delete` can reach
      * the topic. That mistake must not destroy subscriptions or archived messages. */
     if (q->topic != NULL && named_kind != KIND_TOPIC &&
         (named_kind == KIND_SUBSCRIPTION || q->topic->subscription_count > 0 ||
-         topic_archive_bytes(q->topic) > 0)) {
+         topic_archive_bytes(q->topic) + delayed > 0)) {
         command_refuse(command, FAILURE_NO_QUEUE,
                        "there is no queue '%s': use '%s delete' to delete the %s with that name",
                        name, noun, noun);
@@ -342,7 +344,7 @@ command_reply_delete(struct command *command, const struct queue *q, enum queue_
     enum status st = broker_delete_queue(command_broker(command), slice_from_text(stored), &batch);
     if (st == ST_OK) {
         bytes_printf(&command->text, "%s %s is deleted", noun, name);
-        command_put_deleted(command, messages, lag);
+        command_put_deleted(command, messages, lag, delayed);
         command_wait_batch(command, batch);
     } else if (st == ST_CONFLICT) {
         command_refuse(command, FAILURE_IN_USE,

@@ -17,6 +17,7 @@
 #include "broker/operator/operate.h"
 #include "node/parts.h"
 #include "queue/name_defaults.h"
+#include "queue/senders.h"
 #include "queue/topic/subscription.h"
 #include "rpc/error.h"
 
@@ -291,7 +292,8 @@ const char *
 command_filter_warning(const struct subscription *sub, const struct subscription_options *options)
 {
     const struct subscription_options *old = &sub->fields.options;
-    return subscription_lag(sub) > 0 && options->language != FILTER_NONE &&
+    uint64_t coming = subscription_lag(sub) + senders_count_delayed(sub->topic->state, sub->topic);
+    return coming > 0 && options->language != FILTER_NONE &&
                    (options->language != old->language ||
                     !slice_equal(options->filter, old->filter))
                ? "the new filter may skip messages that the subscription has yet to receive"

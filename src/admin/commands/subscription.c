@@ -19,6 +19,7 @@
 #include "broker/lifecycle/topics.h"
 #include "broker/tenant/filter_pace.h"
 #include "diagnostics/declared.h"
+#include "queue/senders.h"
 
 #include <string.h>
 
@@ -591,17 +592,20 @@ handle_subscription_unbind(struct command *command)
                  topic_is_exchange(subscription_receiver(sub)) ? "exchange" : "queue",
                  name_plain_text(subscription_queue_name(sub)),
                  topic_is_exchange(sub->topic) ? "exchange" : "topic", topic_name_of(sub));
-    command_put_deleted(command, 0, subscription_lag(sub));
+    command_put_deleted(command, 0, subscription_lag(sub),
+                        senders_count_delayed(command_state(command), sub->topic));
     broker_unbind(command_broker(command), sub);
     command_reply(command);
 }
 
 void
-command_put_deleted(struct command *command, uint64_t messages, uint64_t lag)
+command_put_deleted(struct command *command, uint64_t messages, uint64_t lag, uint64_t delayed)
 {
     struct json_writer w = command_begin_json(command);
     json_put_u64(&w, "messages", messages);
     json_put_u64(&w, "lag", lag);
+    if (delayed > 0)
+        json_put_u64(&w, "exchange_delayed", delayed);
     json_object_end(&w);
     if (messages > 0)
         bytes_printf(&command->text, " with %llu message%s", (unsigned long long)messages,
@@ -610,6 +614,10 @@ command_put_deleted(struct command *command, uint64_t messages, uint64_t lag)
         bytes_printf(&command->text,
                      "; not delivered: %llu message%s not yet read from a topic's archive",
                      (unsigned long long)lag, plural(lag));
+    if (delayed > 0)
+        bytes_printf(&command->text,
+                     "; %llu message%s in a delayed exchange may now reach no queue",
+                     (unsigned long long)delayed, plural(delayed));
 }
 
 /* Pauses or resumes a subscription. Both require a permission on the topic, because the

@@ -63,7 +63,8 @@ void
 command_reply_delete(struct command *command, const struct queue *q, enum queue_kind named_kind);
 
 /* Completes the reply of a deletion with the number of deleted messages, and with the lag that
- * the deleted subscriptions had. */
-void command_put_deleted(struct command *command, uint64_t messages, uint64_t lag);
+ * the deleted subscriptions had. `delayed` is the earlier result of senders_count_delayed(). */
+void
+command_put_deleted(struct command *command, uint64_t messages, uint64_t lag, uint64_t delayed);
 
 #endif

@@ -223,7 +223,7 @@ expiry_delete_unused(struct broker *b, struct leader_queue *lq)
         lq->used_ms = b->clock.time_ms;
     if (lq->used_ms >= before_ms(b, q, SETTING_DELETE_UNUSED_SECS))
         return false;
-    if (!senders_have_dead_letters_for(b->state, q))
+    if (!senders_have_dead_letters_for(b->state, q) && senders_count_delayed(b->state, q) == 0)
         return broker_delete_queue(b, slice_from_text(q->name), &batch) == ST_OK;
     lq->used_ms = b->clock.time_ms;
     return false;

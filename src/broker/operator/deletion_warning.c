@@ -7,6 +7,7 @@
 #include "queue/message/earlier_ttl.h"
 #include "queue/message/requeue.h"
 #include "queue/metadata.h"
+#include "queue/senders.h"
 #include "queue/topic/subscription.h"
 
 #include <string.h>
@@ -17,6 +18,13 @@ is_tightened(const struct queue *q, const uint64_t *values, enum setting_id id)
 {
     return values[id] != 0 && values[id] != SETTING_NO_LIMIT &&
            (q->settings[id] == 0 || values[id] < q->settings[id]);
+}
+
+/* Returns the number of accepted messages that may yet arrive in q. */
+static uint64_t
+count_coming(const struct queue *q)
+{
+    return queue_lag(q->state, q) + senders_count_delayed(q->state, q);
 }
 
 static bool
@@ -34,17 +42,17 @@ lowers_delivery_limit(const struct queue *q, const uint64_t *values)
 }
 
 static bool
-starts_dropping(const struct queue *q, const uint64_t *values, uint64_t lag)
+starts_dropping(const struct queue *q, const uint64_t *values, uint64_t coming)
 {
     const struct queue_counts *c = &q->counts;
     uint64_t length = values[SETTING_MAX_LENGTH], bytes = values[SETTING_MAX_LENGTH_BYTES];
     bool is_new = q->settings[SETTING_ON_OVERFLOW] != ON_OVERFLOW_DROP_HEAD;
-    /* The sizes of the messages in flight and in a lag are not counted anywhere. */
+    /* The sizes of the messages in flight and of the coming ones are not counted anywhere. */
     bool exceeds_bytes =
-        bytes != SETTING_NO_LIMIT && (c->waiting_bytes > bytes || c->in_flight + lag > 0);
+        bytes != SETTING_NO_LIMIT && (c->waiting_bytes > bytes || c->in_flight + coming > 0);
     return values[SETTING_ON_OVERFLOW] == ON_OVERFLOW_DROP_HEAD &&
            (((is_new || length < q->settings[SETTING_MAX_LENGTH]) &&
-             c->messages - c->dead + lag > length) ||
+             c->messages - c->dead + coming > length) ||
             ((is_new || bytes < q->settings[SETTING_MAX_LENGTH_BYTES]) && exceeds_bytes));
 }
 
@@ -64,13 +72,13 @@ archive_warning(const struct queue *q, const uint64_t *values)
 static const char *
 limit_warning(const struct queue *q, const uint64_t *values, struct blob *metadata)
 {
-    uint64_t lag = queue_lag(q->state, q);
+    uint64_t coming = count_coming(q);
     uint64_t expires_ms = metadata_number(metadata_slice(metadata), METADATA_EXPIRES_MS);
     uint64_t old_expires_ms = metadata_number(metadata_slice(q->metadata), METADATA_EXPIRES_MS);
-    if (q->counts.messages + lag > 0 && expires_ms != 0 &&
+    if (q->counts.messages + coming > 0 && expires_ms != 0 &&
         (old_expires_ms == 0 || expires_ms < old_expires_ms))
         return "the queue will be deleted with its messages if it stays unused";
-    if (q->counts.messages - q->counts.dead + lag == 0)
+    if (q->counts.messages - q->counts.dead + coming == 0)
         return NULL;
     if (is_tightened(q, values, SETTING_RETENTION_SECS))
         return "the shorter retention-secs may delete pending messages";
@@ -78,7 +86,7 @@ limit_warning(const struct queue *q, const uint64_t *values, struct blob *metada
     if (values[SETTING_MESSAGE_TTL_MS] < q->settings[SETTING_MESSAGE_TTL_MS] &&
         (metadata == q->metadata || earlier_ttl_is_extended(q)))
         return "the shorter message-ttl-ms may remove pending messages";
-    if (starts_dropping(q, values, lag))
+    if (starts_dropping(q, values, coming))
         return "with on-overflow=drop-head, the length limit may remove pending messages";
     return NULL;
 }
@@ -88,7 +96,7 @@ static const char *
 compare_rules(const struct queue *q, const struct queue *changed)
 {
     const uint64_t *values = changed->settings;
-    if (q->counts.messages - q->counts.dead + queue_lag(q->state, q) == 0)
+    if (q->counts.messages - q->counts.dead + count_coming(q) == 0)
         return NULL;
     if (deletes(changed, DEAD_ATTEMPTS) &&
         (!deletes(q, DEAD_ATTEMPTS) || lowers_delivery_limit(q, values)))

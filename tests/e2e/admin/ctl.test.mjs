@@ -823,7 +823,7 @@ test("a destructive command asks for confirmation on a terminal", { skip: !canSc
   assert.equal(no.status, EXIT.usage);
   assert.equal(ctl(["queue", "show", "doomed", ...node()]).status, 0);
   const yes = await onTerminal(["queue", "delete", "doomed", ...node()], 100, [
-    ["Delete the queue doomed with all its messages? [y/N]", "y\n"],
+    ["Delete the queue doomed with all its messages, and those that are delayed for it? [y/N]", "y\n"],
   ]);
   assert.equal(yes.status, 0, yes.out);
   assert.equal(ctl(["queue", "show", "doomed", ...node()]).status, EXIT.notFound);

@@ -1,5 +1,6 @@
 // Tests that a delayed exchange keeps a message until it is due, and routes it only then.
 import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { Api } from "../lib/api.mjs";
@@ -106,6 +107,47 @@ test("a due message takes the alternate exchange, or is counted as unroutable an
   assert.equal((await ch.checkQueue("spare")).messageCount, 0);
   assert.match((await until(() => problemOf(holding("lost")))).cause, /had no binding for them/);
   assert.equal(problemOf(holding("spare")), undefined);
+});
+
+test("a queue or exchange for which delayed messages wait is not empty", async () => {
+  const file = join(cluster.dir, "definitions.json");
+  const save = () => writeFileSync(file, JSON.stringify(ctl("definitions export")));
+  const refuses = (subject) => {
+    for (const verb of ["diff", "apply"])
+      assert.throws(
+        () => ctl(`definitions ${verb} --prune`, file),
+        new RegExp(`${subject}.* 2 messages in a delayed exchange may need it`),
+      );
+  };
+  save();
+  await declare("reminders", "direct", { alternateExchange: "reminders-rest" });
+  for (const body of "ab") await publish(ch, "reminders", "none", body, HOUR);
+  refuses("topics.reminders:");
+  assert.throws(() => ctl("queue delete reminders --yes"), /use 'exchange delete'/);
+  for (const exchange of ["reminders-next", "reminders-rest"]) await ch.assertExchange(exchange, "fanout");
+  await ch.bindExchange("reminders-next", "reminders", "other");
+  const sources = ["reminders", "reminders-next", "reminders-rest"];
+  const api = new Api(cluster, leader);
+  for (const exchange of sources) {
+    const queue = `via-${exchange}`;
+    save();
+    await bind(queue, exchange);
+    refuses(`queues.${queue}:`);
+    assert.equal((await api.fetch("DELETE", `/api/queues/%2F/${queue}?if-empty=true`)).status, 400);
+    assert.match(ctl(`policy set unused ^${queue}$ {"expires":60000} --dry-run`).warning, /will be deleted/);
+    assert.equal((await api.ok("queue/inspect", { name: queue })).exchange_delayed, 2);
+  }
+  save();
+  await ch.bindQueue("via-reminders", "reminders", "second");
+  refuses("bindings.reminders -> via-reminders");
+
+  await ch.deleteQueue("via-reminders", { ifEmpty: true });
+  assert.equal(ctl("queue delete via-reminders-next --yes").exchange_delayed, 2);
+  save();
+  await bind("pruned", "reminders");
+  ctl(`msg purge --yes --queue ${holding("reminders")}`);
+  ctl("definitions apply --prune", file);
+  assert.ok(!exists("pruned"));
 });
 
 test("a due message waits for a full queue", async () => {

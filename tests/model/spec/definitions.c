@@ -707,6 +707,9 @@ has_reached_delete_unused(const struct object *q)
     EACH_IN (s, model.schedules)
         if (s->target == q)
             return false;
+    EACH_IN (b, model.bindings)
+        if (b->to == q && b->from->holding != NULL && b->from->holding->copies != NULL)
+            return false;
     excuse_missed_messages();
     return lag_of(q, NULL) == 0;
 }

@@ -6,7 +6,6 @@
 #include "broker/lifecycle/policy_match.h"
 #include "diagnostics/policies.h"
 #include "queue/metadata.h"
-#include "queue/topic/subscription.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -127,8 +126,7 @@ warn_of_combination(struct item *item, const struct record_policy *f)
         const struct slice map = metadata_slice(q->metadata);
         work_charge(item->broker, WORK_VISIT_STEPS);
         bool has_route = risks_route(q, old, now);
-        if (q->topic != NULL ||
-            (!has_route && q->counts.messages + queue_lag(item->state, q) == 0) ||
+        if (q->topic != NULL || (!has_route && !item_has_messages(item, q)) ||
             !metadata_has(map, METADATA_IS_DECLARED) ||
             !slice_equal(virtual_host_of(q->name), f->host) ||
             !(policy_may_match(now, q) || policy_may_match(old, q)))

@@ -585,8 +585,7 @@ define(struct item *item, enum queue_kind noun)
         caller_require(item->command, ACCESS_TO_SEE, stored) && read_owner(item, &plan) &&
         item_read_declaration(item, stored, plan.old, &plan.declaration) && change(item, &plan);
     if (is_done && item->is_changed && plan.old != NULL && noun == KIND_QUEUE &&
-        (plan.old->counts.messages + queue_lag(item->state, plan.old) > 0 ||
-         queue_forwards(plan.old)))
+        (item_has_messages(item, plan.old) || queue_forwards(plan.old)))
         (void)item_tally(item, TALLY_EFFECTS, 1);
     bytes_fini(&plan.declaration);
     bytes_fini(&plan.tag_changes);
@@ -660,6 +659,8 @@ prune(struct item *item, enum queue_kind noun)
                          "--prune deletes no %s that has messages, and this one has %" PRIu64
                          " message%s: keep it in the file, or use '%s delete'",
                          word, count, plural(count), word);
+    if (!item_check_delayed(item, q, word, noun == KIND_QUEUE ? "queue delete" : "topic delete"))
+        return false;
     if (has_dependants(item, q))
         return item_fail(item, EXIT_REFUSED,
                          "--prune cannot delete the %s, because a subscriber or another queue "

@@ -178,7 +178,7 @@ item_check_unbind(struct item *item, const struct subscription *sub)
             "--prune deletes no subscription that has messages, and this one has a lag of %" PRIu64
             ": keep it in the file, or use 'subscription unbind'",
             subscription_lag(sub));
-    return true;
+    return item_check_delayed(item, sub->topic, "binding", "binding delete");
 }
 
 static bool

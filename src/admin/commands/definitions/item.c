@@ -2,8 +2,12 @@
 #include "admin/commands/definitions/item.h"
 
 #include "base/mem.h"
+#include "base/text/plural.h"
 #include "base/text/text.h"
+#include "queue/senders.h"
+#include "queue/topic/subscription.h"
 
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -69,6 +73,24 @@ bool
 item_check_open(struct item *item, const struct queue *q)
 {
     return q == NULL || !command_refuse_frozen(item->command, q);
+}
+
+bool
+item_has_messages(const struct item *item, const struct queue *q)
+{
+    return q->counts.messages + queue_lag(item->state, q) > 0 ||
+           senders_count_delayed(item->state, q) > 0;
+}
+
+bool
+item_check_delayed(struct item *item, const struct queue *q, const char *noun, const char *command)
+{
+    uint64_t count = senders_count_delayed(item->state, q);
+    return count == 0 ||
+           item_fail(item, EXIT_REFUSED,
+                     "--prune cannot delete the %s, because %" PRIu64 " message%s in a delayed "
+                     "exchange may need it: keep it in the file, or use '%s'",
+                     noun, count, plural(count), command);
 }
 
 /* --- Members --- */

@@ -12,6 +12,7 @@
 #include "base/text/text.h"
 #include "protocol/http/exchange.h"
 #include "queue/metadata.h"
+#include "queue/senders.h"
 #include "rpc/exchange.h"
 
 #include <stdio.h>
@@ -261,6 +262,10 @@ remove_existing(struct view *v, enum api_operation operation, bool is_exchange)
     if (r != NULL && !is_exchange &&
         (v->if_empty || view_read_flag(v, "if-empty") || view_read_flag(v, "if_empty")))
         r->flags |= API_IF_EMPTY;
+    if (r != NULL && (r->flags & API_IF_EMPTY) &&
+        senders_count_delayed(o.queue->state, o.queue) > 0)
+        view_fail(v, EXIT_USAGE,
+                  "the queue is not empty, because a delayed exchange may have messages for it");
     submit(v, r);
 }
 
