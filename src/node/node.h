@@ -69,7 +69,8 @@ struct bootstrap {
 /* The loading of config->definitions (server/definitions.h). */
 struct startup_definitions {
     bool is_pending; /* The node is not ready while this is true. */
-    bool must_wait;  /* True until --dev has created its keys. */
+    bool is_first; /* True if the node has started without data. It then serves no client either. */
+    bool must_wait; /* True until --dev has created its keys. */
     bool has_failed;
     pid_t child;  /* The running holdfastctl, or 0. */
     FILE *output; /* Its standard output, or NULL before it has started. */

@@ -14,9 +14,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define SKIP_PREFIX    "skip "
-#define LINE_BYTES     512
-#define LINES_PER_TICK 1000
+#define SKIP_PREFIX     "skip "
+#define LINE_BYTES      512
+#define LINES_PER_TICK  1000
+/* A log without data has at most the first members, and the entry of a sole voter's election. */
+#define EMPTY_LOG_INDEX 2
 
 static void
 close_output(struct node *n)
@@ -35,8 +37,8 @@ finish(struct node *n, const char *error)
     bool must_stop =
         error != NULL && n->stop_until_ms == 0 && replica_state(n->replica)->queue_count == 0;
     close_output(n);
-    n->definitions =
-        (struct startup_definitions){.is_pending = must_stop, .has_failed = error != NULL};
+    n->definitions = (struct startup_definitions){
+        .is_pending = must_stop, .is_first = n->definitions.is_first, .has_failed = error != NULL};
     if (error == NULL)
         log_event(LOG_INFO, "definitions.applied", "file=%s", log_quote(file));
     else
@@ -108,7 +110,10 @@ may_start(const struct node *n)
 void
 definitions_begin(struct node *n)
 {
+    struct rlog_status log;
+    rlog_get_status(replica_rlog(n->replica), &log);
     n->definitions.is_pending = n->config->definitions != NULL;
+    n->definitions.is_first = log.last_index <= EMPTY_LOG_INDEX;
 }
 
 void

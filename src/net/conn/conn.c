@@ -116,7 +116,7 @@ on_timer(struct timer *timer)
         break;
     case CONN_DUE_LOGIN:
         if (c->stream.awaits_leader)
-            conn_cut_off(c, CUTOFF_NODE, "The node has no leader.");
+            conn_cut_off(c, CUTOFF_NODE, "The node has no leader, or is still starting.");
         else
             conn_cut_off(c, CUTOFF_LOGIN, NULL);
         break;
