@@ -157,6 +157,46 @@ store(struct item *item, const struct record_policy *f, const struct json_node *
     return true;
 }
 
+static void
+note_match_cb(void *ctx, const struct queue *q)
+{
+    (void)q;
+    *(bool *)ctx = true;
+}
+
+/* Returns true if this key of a definition can make a queue forward or delete its waiting messages. */
+static bool
+removes_messages(const struct json_node *definition, const char *key)
+{
+    if (slice_begins_with(slice_from_text(key), "max-length"))
+        return strcmp(json_tree_get(definition, "overflow")->text, "reject-publish") != 0;
+    return strcmp(key, "message-ttl") == 0 || strcmp(key, "expires") == 0;
+}
+
+/* Implements "early" in sections.c. The item is unchanged if the policy must wait for its own stage. */
+static bool
+store_early(struct item *item, struct record_policy f, const struct json_node *definition)
+{
+    struct bytes text = {0};
+    struct json_writer w;
+    bool has_match = false;
+    if (!command_admit_policy(item->command, &f, definition))
+        return false;
+    json_write_begin(&w, &text);
+    json_object_begin(&w, NULL);
+    for (uint32_t i = 0; i < definition->count; i++)
+        if (!removes_messages(definition, definition->children[i].key))
+            json_put_tree(&w, definition->children[i].key, &definition->children[i]);
+    json_object_end(&w);
+    f.definition = slice_of(text.data, text.size);
+    item->is_changed = item->is_new && !slice_equal_text(f.definition, "{}") &&
+                       policies_visit_matches(item->broker, &f, note_match_cb, &has_match) &&
+                       !has_match;
+    bool is_done = !item->is_changed || item_check_code(item, policies_set(item->broker, &f));
+    bytes_fini(&text);
+    return is_done;
+}
+
 /* A caller that cannot see the host must not learn whether a definition equals the stored one. */
 static const struct stored_policy *
 find_old(struct item *item, const struct record_policy *f)
@@ -188,7 +228,8 @@ define_policy(struct item *item, struct record_policy *f, struct bytes *storage)
         get_fields(&old->fields, priorities[0], from);
     get_fields(f, priorities[1], to);
     item_compare_fields(item, from, to);
-    return store(item, f, in.definition);
+    return item->is_early && !item->is_dry_run ? store_early(item, *f, in.definition)
+                                               : store(item, f, in.definition);
 }
 
 /* Reads the member "name", which has the spelling for a new host. A stored host keeps its own. */

@@ -561,6 +561,19 @@ change(struct item *item, struct queue_plan *plan)
             (item_check_open(item, plan->old) && (item->is_dry_run || store(item, plan))));
 }
 
+/* Implements "created" in sections.c, in the same way as `queue set`. */
+static bool
+forget_earlier_ttl(struct item *item, struct queue_plan *plan)
+{
+    const struct queue *q = plan->old;
+    if (!item->is_created || item->is_dry_run || q == NULL || q->earlier_ttl_until_ms == 0)
+        return true;
+    plan->changes.count = 0;
+    add_setting(&plan->changes, SETTING_MESSAGE_TTL_MS, q->settings[SETTING_MESSAGE_TTL_MS]);
+    return caller_require(item->command, ACCESS_ADMIN, q->name) && item_check_open(item, q) &&
+           store_settings(item, plan);
+}
+
 /* `noun` is KIND_QUEUE or KIND_TOPIC. */
 static bool
 define(struct item *item, enum queue_kind noun)
@@ -580,10 +593,11 @@ define(struct item *item, enum queue_kind noun)
     /* A running pass would otherwise replace the file's settings later. */
     if (plan.old != NULL && !item->is_dry_run && policies_are_pending(item->broker))
         policies_apply(item->broker, plan.old);
-    bool is_done =
-        item_read(item, command_kind_name(noun), "create", members) &&
-        caller_require(item->command, ACCESS_TO_SEE, stored) && read_owner(item, &plan) &&
-        item_read_declaration(item, stored, plan.old, &plan.declaration) && change(item, &plan);
+    bool is_done = item_read(item, command_kind_name(noun), "create", members) &&
+                   caller_require(item->command, ACCESS_TO_SEE, stored) &&
+                   read_owner(item, &plan) &&
+                   item_read_declaration(item, stored, plan.old, &plan.declaration) &&
+                   change(item, &plan) && forget_earlier_ttl(item, &plan);
     if (is_done && item->is_changed && plan.old != NULL && noun == KIND_QUEUE &&
         (item_has_messages(item, plan.old) || queue_forwards(plan.old)))
         (void)item_tally(item, TALLY_EFFECTS, 1);

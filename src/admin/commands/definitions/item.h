@@ -38,6 +38,8 @@ struct item {
     bool is_dry_run;
     bool is_startup; /* True if a node applies the file at its start. */
     bool is_foreign; /* True if RabbitMQ has exported the file. It changes no existing settings. */
+    bool is_early;   /* See "early" in sections.c. */
+    bool is_created; /* See "created" in sections.c. */
     const struct json_node *exported;    /* The definition of a binding that is to be deleted. */
     const struct key_change *key_change; /* For a key, the result of key_change_prepare(). */
     uint32_t *tally;                     /* Has TALLY_COUNT elements. */

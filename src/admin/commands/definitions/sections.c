@@ -11,7 +11,11 @@
  * The reply has the new tally, and "results" for as many items as fit in one turn. A real run
  * ends at the first error. In a dry run, the result of a new subscription has "bindings", the number
  * of subscriptions that its queue has after adding only this one. A key with "startup" is not stored
- * if that may undo a revocation, and its result then has "warning". */
+ * if that may undo a revocation, and its result then has "warning".
+ *
+ * Two members give new queues their policies from the first message on (decision "definitions"). A
+ * policy with "early" is stored only if it is new and matches no object, and without the keys that
+ * remove waiting messages. A queue with "created" applies its time to live to all of its messages. */
 #include "admin/command.h"
 #include "admin/commands/definitions/item.h"
 #include "admin/commands/key_change.h"
@@ -125,6 +129,8 @@ run_item(const struct command *batch,
         .is_dry_run = batch->options.is_dry_run,
         .is_startup = json_tree_has(request, "startup"),
         .is_foreign = json_tree_has(request, "foreign"),
+        .is_early = json_tree_has(request, "early"),
+        .is_created = json_tree_has(request, "created"),
         .exported = json_tree_get(request, "exported"),
         .key_change = batch->context,
         .tally = tally,

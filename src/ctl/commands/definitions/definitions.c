@@ -31,8 +31,9 @@ struct run {
     bool has_operator;       /* True if the file leaves a usable key with admin on all names. */
     bool has_changed_keys;
     bool has_changed_policies;
-    bool may_delete;    /* True if a change may delete messages. */
-    enum ctl_exit code; /* The exit code of the first error. */
+    bool has_new_queues; /* True if the file creates a queue or topic. */
+    bool may_delete;     /* True if a change may delete messages. */
+    enum ctl_exit code;  /* The exit code of the first error. */
     size_t error_count;
     size_t change_count;
     struct bytes report; /* The changes as text, or as JSON with --json. */
@@ -403,9 +404,12 @@ result_cb(const struct definitions_pass *pass, struct definition *d, const struc
     if (!json_tree_has(result, "action"))
         return true;
     d->is_changed = true;
-    if (pass->is_dry_run && !pass->is_deletion)
-        d->stage = definition_stage(&r->file, d,
-                                    strcmp(json_tree_get(result, "action")->text, "create") == 0);
+    if (pass->is_dry_run && !pass->is_deletion) {
+        d->is_new = strcmp(json_tree_get(result, "action")->text, "create") == 0;
+        d->stage = definition_stage(&r->file, d, d->is_new);
+        r->has_new_queues |=
+            d->is_new && (d->section->stage == STAGE_QUEUES || d->section->stage == STAGE_TOPICS);
+    }
     d->bindings = (uint32_t)strtoul(json_tree_get(result, "bindings")->text, NULL, 10);
     r->has_changed_keys |= d->section->has_secrets;
     r->has_changed_policies |= d->section->stage == STAGE_POLICIES;
@@ -565,10 +569,13 @@ is_own_key(const struct run *r, const struct definition *d)
 static void
 store(struct run *r, enum stage stage)
 {
+    bool is_early = stage == STAGE_EARLY_POLICIES && r->has_new_queues;
+    r->file.pass_flag = is_early ? "early" : NULL;
     for (size_t i = 0; i < r->file.count; i++) {
         struct definition *d = &r->file.items[i];
-        d->is_selected = (d->is_changed || d->section->has_secrets) && !d->is_withheld &&
-                         d->stage == stage && !is_own_key(r, d);
+        bool is_due = is_early ? d->stage == STAGE_POLICIES && d->is_new : d->stage == stage;
+        d->is_selected = (d->is_changed || d->section->has_secrets) && !d->is_withheld && is_due &&
+                         !is_own_key(r, d);
     }
     run_pass(r, &r->file, false);
     if (stage == STAGE_CYCLES) /* All targets exist only now. */
@@ -582,12 +589,16 @@ apply(struct run *r)
         store(r, stage);
     run_pass(r, &r->live, false);
     /* Takes over the schedules of changed keys, restores the file's routes after --unbind, and
-     * restores the file's settings where a policy has replaced them. */
+     * restores the file's settings where a policy has replaced them. The first messages of a new
+     * queue get its policy's time to live. */
+    r->file.pass_flag = r->has_changed_policies ? "created" : NULL;
     for (size_t i = 0; i < r->file.count; i++) {
         struct definition *d = &r->file.items[i];
+        bool follows_policies =
+            json_tree_has(d->node, "settings") || (d->is_new && d->section->stage == STAGE_QUEUES);
         d->is_selected =
             !d->is_withheld && ((r->has_changed_keys && definition_references(d).count > 0) ||
-                                (r->has_changed_policies && json_tree_has(d->node, "settings")));
+                                (r->has_changed_policies && follows_policies));
     }
     run_pass(r, &r->file, false);
     /* The caller's key comes last, because the dry run has assumed its old permissions. */

@@ -354,6 +354,8 @@ definition_put_item(const struct definitions *file,
             json_put_bool(w, "foreign", true);
         if (file->is_startup)
             json_put_bool(w, "startup", true);
+        if (file->pass_flag != NULL && d->is_new)
+            json_put_bool(w, file->pass_flag, true);
     } else if (d->section->is_list) {
         json_put_tree(w, "exported", json_tree_get(d->node, "definition"));
     }

@@ -24,7 +24,8 @@ struct references {
 enum stage {
     STAGE_KEYS,
     STAGE_HOSTS,
-    STAGE_QUEUES, /* A queue's stage is one after that of the queue to which it refers. */
+    STAGE_EARLY_POLICIES, /* See "early" in admin/commands/definitions/sections.c. */
+    STAGE_QUEUES,         /* A queue's stage is one after that of the queue to which it refers. */
     STAGE_CYCLES = STAGE_QUEUES + 8, /* Cycles and very long chains of dead-letter queues. */
     STAGE_TOPICS,
     STAGE_NEW_SUBSCRIPTIONS, /* They may take over messages that a changed filter excludes. */
@@ -62,6 +63,7 @@ struct definition {
     enum stage stage;  /* Valid if is_changed is set. */
     bool is_selected;
     bool is_changed;
+    bool is_new; /* True if the object did not exist in the dry run. */
     bool is_reported;
     bool is_withheld; /* True if a node's start leaves the object as it is. */
     bool is_excluded; /* True if it cannot be applied, or if --prune must keep this list entry. */
@@ -73,6 +75,8 @@ struct definitions {
     size_t count;
     bool is_foreign; /* True if RabbitMQ has exported the file. */
     bool is_startup; /* True if a node applies the file at its start. */
+    const char
+        *pass_flag; /* "early" or "created" if new objects are sent with that member, or NULL. */
     /* For each part of the file that is not applied, a byte with its enum skip_effect, and three C
      * strings: kind, name and reason. */
     struct bytes skipped;
