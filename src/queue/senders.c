@@ -39,14 +39,16 @@ compare_hash(const void *key, const struct tree_node *node)
                        CONTAINER_OF(node, struct queue, in_forwarders)->forward_hash);
 }
 
+/* senders_count_delayed() must not visit the thousands of queues that can share an exchange. */
 static int
 compare_forwarders(const struct tree_node *a, const struct tree_node *b)
 {
-    const struct queue *q = CONTAINER_OF(a, struct queue, in_forwarders);
-    int order = compare_hash(&q->forward_hash, b);
-    return order != 0
-               ? order
-               : compare_u64(q->number, CONTAINER_OF(b, struct queue, in_forwarders)->number);
+    const struct queue *x = CONTAINER_OF(a, struct queue, in_forwarders);
+    const struct queue *y = CONTAINER_OF(b, struct queue, in_forwarders);
+    int order = compare_hash(&x->forward_hash, b);
+    if (order == 0)
+        order = name_is_topic(slice_from_text(y->name)) - name_is_topic(slice_from_text(x->name));
+    return order != 0 ? order : compare_u64(x->number, y->number);
 }
 
 void
@@ -180,7 +182,6 @@ senders_count_delayed(const struct state *s, const struct queue *q)
 {
     struct upstream u = {.count = 1, .all = {q}};
     uint64_t count = 0;
-    unsigned forwarders = 0; /* Thousands of queues can have the same dead-letter exchange. */
     for (uint32_t i = 0; i < u.count; i++) {
         const struct queue *to = u.all[i], *from = NULL;
         count += count_held(s, to);
@@ -188,14 +189,10 @@ senders_count_delayed(const struct state *s, const struct queue *q)
         for (; sub != NULL && (i == 0 || u.count <= UPSTREAM_MAX); sub = subscription_next_of(sub))
             if (!add_upstream(&u, sub->topic))
                 count += count_held(s, sub->topic);
-        while (to->topic != NULL && forwarders < UPSTREAM_MAX &&
-               (from = senders_next_forwarder(s, to, from)) != NULL) {
-            forwarders++;
-            if (from->topic != NULL)
-                (void)add_upstream(&u, from);
-        }
+        while ((from = senders_next_forwarder(s, to, from)) != NULL)
+            if (from->topic == NULL || !add_upstream(&u, from))
+                break;
     }
-    q->state->work_steps += WORK_VISIT_STEPS * forwarders;
     return count;
 }
 

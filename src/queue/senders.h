@@ -2,7 +2,7 @@
  *
  * A forwarder is a queue that forwards all its dead letters to one exchange or queue, or an exchange
  * with an alternate exchange. Its metadata names the target, which need not exist. The forwarders
- * are therefore ordered by a hash of that name, and then by number.
+ * are therefore ordered by a hash of that name. Within a hash, exchanges come first.
  *
  * A queue forwards by key if each of its dead letters goes to the queue that the message's own
  * routing key names. Its bindings then determine the possible destinations. */

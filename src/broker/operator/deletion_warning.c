@@ -20,13 +20,6 @@ is_tightened(const struct queue *q, const uint64_t *values, enum setting_id id)
            (q->settings[id] == 0 || values[id] < q->settings[id]);
 }
 
-/* Returns the number of accepted messages that may yet arrive in q. */
-static uint64_t
-count_coming(const struct queue *q)
-{
-    return queue_lag(q->state, q) + senders_count_delayed(q->state, q);
-}
-
 static bool
 deletes(const struct queue *q, enum dead_reason reason)
 {
@@ -70,9 +63,8 @@ archive_warning(const struct queue *q, const uint64_t *values)
 }
 
 static const char *
-limit_warning(const struct queue *q, const uint64_t *values, struct blob *metadata)
+limit_warning(const struct queue *q, const uint64_t *values, struct blob *metadata, uint64_t coming)
 {
-    uint64_t coming = count_coming(q);
     uint64_t expires_ms = metadata_number(metadata_slice(metadata), METADATA_EXPIRES_MS);
     uint64_t old_expires_ms = metadata_number(metadata_slice(q->metadata), METADATA_EXPIRES_MS);
     if (q->counts.messages + coming > 0 && expires_ms != 0 &&
@@ -96,8 +88,6 @@ static const char *
 compare_rules(const struct queue *q, const struct queue *changed)
 {
     const uint64_t *values = changed->settings;
-    if (q->counts.messages - q->counts.dead + count_coming(q) == 0)
-        return NULL;
     if (deletes(changed, DEAD_ATTEMPTS) &&
         (!deletes(q, DEAD_ATTEMPTS) || lowers_delivery_limit(q, values)))
         return "pending messages that reach the delivery limit will be deleted";
@@ -149,12 +139,16 @@ deletion_warning(const struct queue *q, const uint64_t *values, struct blob *met
     if (q->topic != NULL)
         return archive_warning(q, values);
     const char *route = route_warning(q, metadata_slice(metadata));
-    const char *pending = limit_warning(q, values, metadata);
+    /* The cluster has accepted these messages, and they may yet arrive in q. */
+    const uint64_t coming = queue_lag(q->state, q) + senders_count_delayed(q->state, q);
+    const char *pending = limit_warning(q, values, metadata, coming);
     if (route != NULL && pending != NULL)
         return "the dead-letter route changes, and the new limits may delete pending messages or "
                "the whole queue";
     if (pending == NULL)
-        pending = route != NULL ? route : later_warning(q, values, metadata);
+        pending = route;
+    if (pending == NULL && q->counts.messages - q->counts.dead + coming > 0)
+        pending = later_warning(q, values, metadata);
     if (dead_letters_count(q->state, q) == 0 ||
         !is_tightened(q, values, SETTING_DLQ_RETENTION_SECS))
         return pending;

@@ -150,6 +150,12 @@ test("a queue or exchange for which delayed messages wait is not empty", async (
   assert.ok(!exists("pruned"));
 });
 
+test("the search for delayed messages does not keep a policy from checking many retry loops", async () => {
+  await ch.assertExchange("loops", "direct");
+  for (let i = 0; i < 160; i++) await bind(`loop-${i}`, "loops", `${i}`, { deadLetterExchange: "loops" });
+  assert.equal(ctl('policy set loops ^loop- {"max-length":1000} --dry-run').warning, undefined);
+});
+
 test("a due message waits for a full queue", async () => {
   await declare("full");
   await bind("full", "full", "", { maxLength: 1, overflow: "reject-publish" });
