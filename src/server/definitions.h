@@ -3,8 +3,8 @@
  * When the node could first serve clients, it runs `holdfastctl definitions apply` on its own control
  * socket, and logs what the command skips. It reports that it is ready only after that. If it has
  * started without data, its clients wait too, because they could publish to an exchange that has no
- * bindings yet. A failure stops the node only if the cluster has no queue or topic, so a wrong file cannot take down a cluster that is in
- * use. Core thread only. */
+ * bindings yet. A failure stops the node only if the cluster has no queue or topic, so a wrong file
+ * cannot take down a cluster that is in use. Core thread only. */
 #ifndef HF_SERVER_DEFINITIONS_H
 #define HF_SERVER_DEFINITIONS_H
 

@@ -75,8 +75,8 @@ struct definitions {
     size_t count;
     bool is_foreign; /* True if RabbitMQ has exported the file. */
     bool is_startup; /* True if a node applies the file at its start. */
-    const char
-        *pass_flag; /* "early" or "created" if new objects are sent with that member, or NULL. */
+    /* "early" or "created" if new objects are sent with that member, or NULL. */
+    const char *pass_flag;
     /* For each part of the file that is not applied, a byte with its enum skip_effect, and three C
      * strings: kind, name and reason. */
     struct bytes skipped;
