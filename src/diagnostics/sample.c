@@ -6,6 +6,7 @@
 #include "broker/backlog/pager_status.h"
 #include "broker/core/dead_letters.h"
 #include "broker/core/internal.h"
+#include "broker/core/lifetime.h"
 #include "broker/core/memory.h"
 #include "broker/delivery/cutoffs.h"
 #include "broker/delivery/forward.h"
@@ -15,18 +16,14 @@
 #include "diagnostics/rates.h"
 #include "diagnostics/subscriptions.h"
 #include "queue/backlog/backlog.h"
-#include "queue/forward_fields.h"
 #include "queue/jobs/schedule.h"
 #include "queue/message/dedup.h"
 #include "queue/message/drops.h"
-#include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
 #include "queue/message/waiting.h"
-#include "queue/metadata.h"
 #include "queue/task.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
-#include "rpc/declaration.h"
 
 static void
 read_tasks(struct queue_sample *f, const struct queue *q, uint64_t now_ms)
@@ -120,37 +117,11 @@ read_foreign_dead_letters(struct queue_sample *f, const struct state *s, const s
                                        : f->waiting > 0 && queue_is_dead_target(s, q));
 }
 
-/* Job libraries give their delay queues x-expires, although the messages are durable work. A policy
- * can also give a route to a reply queue, which is auto-delete or not durable, or has had acks. */
-static bool
-is_declared_for_delays(const struct queue *q, struct slice declared)
-{
-    return metadata_has(declared, METADATA_EXPIRES_MS) &&
-           !metadata_has(declared, METADATA_CONNECTION) && ledger_removed(q, REMOVED_ACKED) == 0 &&
-           (forward_target_get(q->name, declared, &(struct forward_target){0}) ||
-            (metadata_has(declared, METADATA_DURABLE) &&
-             !metadata_has(declared, METADATA_AUTO_DELETE)));
-}
-
-/* A queue that only a policy has made temporary does not count, because that may be the mistake. */
-static bool
-is_declared_for_drops(const struct queue *q, unsigned rules)
-{
-    struct bytes map = {0};
-    declaration_strip(metadata_slice(q->metadata), &map);
-    const struct slice declared = slice_of(map.data, map.size);
-    bool expects = metadata_is_transient(declared, slice_from_text(q->name)) &&
-                   !((rules >> DROP_DEAD_ROUTE & 1) && is_declared_for_delays(q, declared));
-    bytes_fini(&map);
-    return expects;
-}
-
 static bool
 expects_drops(const struct queue *q, unsigned rules)
 {
     const struct queue *owner = queue_of_dlq(q->state, q);
-    return (q->is_transient && is_declared_for_drops(q, rules)) ||
-           q->settings[SETTING_EXPECT_DROPS] != 0 ||
+    return lifetime_expects_drops(q, rules) || q->settings[SETTING_EXPECT_DROPS] != 0 ||
            (owner != NULL && owner->settings[SETTING_EXPECT_DROPS] != 0);
 }
 

@@ -7,12 +7,15 @@
 #include "base/text/text.h"
 #include "broker/core/events.h"
 #include "broker/core/internal.h"
+#include "broker/core/lifetime.h"
 #include "broker/tenant/access.h"
 #include "filter/bindings.h"
 #include "queue/events.h"
 #include "queue/fence.h"
 #include "queue/jobs/schedule.h"
 #include "queue/message/bulk.h"
+#include "queue/message/drops.h"
+#include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
 #include "queue/message/requeue.h"
 #include "queue/metadata_fields.h"
@@ -266,10 +269,28 @@ audit_subscription(struct broker *b, const struct subscription *sub, enum event_
     finish(b, &d);
 }
 
+/* The problem "messages-dropped" ends with its queue, and a delay queue with x-expires often ends
+ * before anyone has seen it. */
+static void
+notify_unroutable(struct broker *b, const struct queue *q)
+{
+    const unsigned rules = drops_current(q, b->clock.time_ms).rules;
+    struct draft d;
+    if (!(rules >> DROP_DEAD_ROUTE & 1) || q->settings[SETTING_EXPECT_DROPS] != 0 ||
+        lifetime_expects_drops(q, rules))
+        return;
+    begin(b, &d, EVENT_EXPIRED, q);
+    json_put_u64(&d.w, "count", ledger_removed(q, REMOVED_UNROUTABLE));
+    json_put_bool(&d.w, "unroutable", true);
+    finish(b, &d);
+}
+
 static void
 audit_deletion(struct broker *b, const struct queue *q)
 {
     struct draft d;
+    if (b->actor.kind == ACTOR_CLUSTER)
+        notify_unroutable(b, q);
     /* The schedules of a queue that has moved continue in the other cluster. */
     const struct schedule *x = queue_is_frozen(q) ? NULL : schedule_after(q, 0);
     for (int i = 0; x != NULL && i < SCHEDULES_MAX; i++, x = schedule_after(q, x->number))

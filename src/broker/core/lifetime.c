@@ -4,8 +4,11 @@
 #include "base/mem.h"
 #include "broker/core/changes.h"
 #include "broker/core/internal.h"
+#include "queue/forward_fields.h"
+#include "queue/message/ledger.h"
 #include "queue/metadata.h"
 #include "queue/topic/holding.h"
+#include "rpc/declaration.h"
 
 bool
 lifetime_attribute(const struct queue *q, const char *name, uint64_t *ret_value)
@@ -50,6 +53,33 @@ lifetime_is_limited(const struct queue *q)
     return q->is_transient || q->purpose == PURPOSE_DURABLE_SUBSCRIBER ||
            q->purpose == PURPOSE_HOLDING ||
            metadata_has(metadata_slice(q->metadata), METADATA_EXPIRES_MS);
+}
+
+/* Job libraries give their delay queues x-expires, although the messages are durable work. A policy
+ * can also give a route to a reply queue, which is auto-delete or not durable, or has had acks. */
+static bool
+is_declared_for_delays(const struct queue *q, struct slice declared)
+{
+    return metadata_has(declared, METADATA_EXPIRES_MS) &&
+           !metadata_has(declared, METADATA_CONNECTION) && ledger_removed(q, REMOVED_ACKED) == 0 &&
+           (forward_target_get(q->name, declared, &(struct forward_target){0}) ||
+            (metadata_has(declared, METADATA_DURABLE) &&
+             !metadata_has(declared, METADATA_AUTO_DELETE)));
+}
+
+/* A queue that only a policy has made temporary does not count, because that may be the mistake. */
+bool
+lifetime_expects_drops(const struct queue *q, unsigned rules)
+{
+    struct bytes map = {0};
+    if (!q->is_transient)
+        return false;
+    declaration_strip(metadata_slice(q->metadata), &map);
+    const struct slice declared = slice_of(map.data, map.size);
+    bool expects = metadata_is_transient(declared, slice_from_text(q->name)) &&
+                   !((rules >> DROP_DEAD_ROUTE & 1) && is_declared_for_delays(q, declared));
+    bytes_fini(&map);
+    return expects;
 }
 
 void

@@ -41,6 +41,10 @@ void lifetime_queue_fini(struct leader_queue *lq);
 /* Returns true if the queue has a limited lifetime. */
 bool lifetime_is_limited(const struct queue *q);
 
+/* Returns true if q was declared as temporary, so that its drops by these rules are no loss. `rules`
+ * has a bit for each enum drop_rule. Also works on a follower. */
+bool lifetime_expects_drops(const struct queue *q, unsigned rules);
+
 /* Schedules a check of the queue's lifetime for the next iteration, if that lifetime is limited.
  * The check of a delayed exchange also creates its holding queue if that is missing. */
 void lifetime_check_soon(struct broker *b, struct leader_queue *lq);

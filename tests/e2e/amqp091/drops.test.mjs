@@ -127,6 +127,22 @@ test("a delay queue with x-expires reports a route that leads nowhere, and a rep
   for (const queue of Object.keys(quiet)) assert.equal(problemOf(queue), undefined, queue);
 });
 
+test("the loss of a delay queue is a notification when that queue expires", async () => {
+  const route = { messageTtl: 1, deadLetterExchange: "", deadLetterRoutingKey: "mistyped" };
+  const queues = { "short-delay": {}, "short-intended": {}, "short-exclusive": { exclusive: true } };
+  for (const [queue, options] of Object.entries(queues)) {
+    await ch.assertQueue(queue, { expires: 600000, ...route, ...options });
+    await fill(queue, 2);
+    await until(() => show(queue).ledger.unroutable === 2);
+  }
+  ctl("queue set short-intended expect-drops=yes");
+  setPolicy("short-", { expires: 1 }, "--operator");
+  await until(() => !ctl("queue list --show-temporary").queues.some(({ queue }) => queue in queues));
+  const events = printed("notifications", "--socket", cluster.info.nodes[leader - 1].socket);
+  assert.deepEqual(events.match(/name=short-\S+/g), ["name=short-delay"]);
+  assert.match(events, /msg.expired name=short-delay .*count=2 unroutable=true/);
+});
+
 test("a binding that was removed with its key keeps the expired messages", async () => {
   const key = { id: "binder", secret: ctl("key create binder --allow *:publish,consume").secret };
   await ch.assertExchange("revoked", "direct", { autoDelete: true });

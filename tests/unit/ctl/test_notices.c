@@ -332,6 +332,18 @@ START_TEST(a_backlog_without_a_consumer_is_sent_but_a_deployment_is_not)
 }
 END_TEST
 
+START_TEST(the_loss_of_an_expired_delay_queue_names_its_route)
+{
+    notices_add_event(&s,
+                      slice_from_text("{\"action\":\"msg.expired\",\"name\":\"delay\","
+                                      "\"details\":{\"count\":2,\"unroutable\":true}}"),
+                      now_ms);
+    ck_assert_uint_eq(run(HEALTHY, 60), 1);
+    ck_assert_ptr_nonnull(strstr(sent, "2 messages expired"));
+    ck_assert_ptr_nonnull(strstr(sent, "routing key that delay gets"));
+}
+END_TEST
+
 START_TEST(notices_beyond_the_limit_are_counted)
 {
     for (unsigned queue = 0; queue < NOTICES_MAX + 7; queue++)
@@ -363,6 +375,7 @@ notices_suite(void)
     tcase_add_test(c, the_end_of_a_lost_quorum_is_the_subject_of_one_prompt_message);
     tcase_add_loop_test(c, the_subject_names_the_most_important_notice, 0, 8);
     tcase_add_test(c, a_backlog_without_a_consumer_is_sent_but_a_deployment_is_not);
+    tcase_add_test(c, the_loss_of_an_expired_delay_queue_names_its_route);
     tcase_add_test(c, notices_beyond_the_limit_are_counted);
     suite_add_tcase(suite, c);
     return suite;

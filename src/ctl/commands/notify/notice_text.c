@@ -96,6 +96,14 @@ static void
 word_expired(struct wording *w, uint64_t count)
 {
     bytes_printf(&w->what, "%" PRIu64 " message%s expired", count, plural(count));
+    if (reply_bool(&w->details, "unroutable")) {
+        bytes_put_text(&w->text, "They were deleted, because the dead-letter route led to no "
+                                 "queue. Their own queue has expired since.\n");
+        advise(w, "Check the dead-letter exchange and routing key that NAME gets from its "
+                  "application or policy, and declare or bind the destination.");
+        w->name = slice_of(NULL, 0); /* The console has no page for it. */
+        return;
+    }
     bytes_put_text(&w->text, "Their time ran out before the queue delivered them.\n");
     advise(w, "Check the consumers, and the retention and time to live in 'holdfastctl queue show "
               "NAME'.");
