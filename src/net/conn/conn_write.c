@@ -188,7 +188,10 @@ may_reset(const struct conn *c, uint64_t now_ms)
     if (!conn_is_losing_writes(c))
         return unacked == 0 && now_ms >= c->last_write_ms + RESET_GRACE_MS;
     /* If output is unsent although none is in transit, the client has left its window closed. */
-    return unacked == unsent && (unsent > 0 || now_ms >= c->last_write_ms + WRITER_GRACE_MS);
+    if (unsent > 0)
+        return unacked == unsent;
+    /* In CONN_FLUSH, the last replies have not reached the socket yet. */
+    return c->state == CONN_LINGER && unacked == 0 && now_ms >= c->last_write_ms + WRITER_GRACE_MS;
 }
 
 void

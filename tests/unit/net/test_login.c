@@ -329,6 +329,26 @@ START_TEST(core_can_close_a_connection_silently)
 }
 END_TEST
 
+START_TEST(the_last_reply_precedes_the_reset_of_a_publisher_that_keeps_writing)
+{
+    struct client busy;
+    client_connect(&busy, rig.line_port);
+    client_login(&client, rig.port, "publisher");
+    rig_hold(&rig);
+    ck_assert(client_send_text(&client, PUBLISH));
+    rig_await_held(&rig, 1);
+    /* The busy thread then meets the reply, the close and more input in one iteration. */
+    client_send_raw(&busy, "CPU 200\n", 8);
+    for (int i = 0; i < 20; i++)
+        test_nap();
+    rig_release(&rig);
+    rig_send_bare(&rig, rig_last_conn(&rig), RPC_CLOSE);
+    (void)client_send_text(&client, PUBLISH);
+    client_expect(&client, LOGIN_OK);
+    client_free(&busy);
+}
+END_TEST
+
 START_TEST(deliveries_arrive_and_are_counted)
 {
     client_login(&client, rig.port, "subscriber");
@@ -384,6 +404,7 @@ suite_login(void)
     tcase_add_test(t, a_close_frame_without_a_code_is_answered_without_one);
     tcase_add_test(t, end_of_stream_and_reset_are_reported_to_the_core);
     tcase_add_test(t, core_can_close_a_connection_silently);
+    tcase_add_test(t, the_last_reply_precedes_the_reset_of_a_publisher_that_keeps_writing);
     tcase_add_test(t, deliveries_arrive_and_are_counted);
     tcase_add_test(t, large_deliveries_are_compressed_if_negotiated);
     suite_add_tcase(s, t);
