@@ -146,11 +146,12 @@ requeue_released(struct broker *b, struct message *m, enum return_cause cause, u
 }
 
 void
-requeue_lost(struct broker *b, struct message *m, uint64_t ready_ms, uint8_t kind)
+requeue_lost(struct broker *b, struct message *m, uint64_t delay_ms, uint8_t kind)
 {
+    failures_add(m, kind, b->clock.time_ms);
     struct record_return back = {
         .id = m->id,
-        .ready_ms = ready_ms,
+        .ready_ms = b->clock.time_ms + delay_ms,
         .order = m->queue->next_order,
         .cause = RETURN_INTERRUPTED,
         .history_kind = kind,

@@ -30,9 +30,9 @@ uint64_t requeue_interrupted(struct broker *b, struct message *m, uint8_t kind);
  * dispatch(). */
 uint64_t
 requeue_released(struct broker *b, struct message *m, enum return_cause cause, uint64_t ready_ms);
-/* Requeues a message of a lost session as session_end() would, but makes it ready at ready_ms.
- * `kind` is the enum msg_history_kind to record. The caller must call failures_add() first. */
-void requeue_lost(struct broker *b, struct message *m, uint64_t ready_ms, uint8_t kind);
+/* Requeues a message of a lost session as session_end() would, but makes it ready after delay_ms.
+ * `kind` is the enum msg_history_kind to record. */
+void requeue_lost(struct broker *b, struct message *m, uint64_t delay_ms, uint8_t kind);
 /* Postpones an unacked message by delay_ms, but at least a second, without counting the delivery.
  * Returns the batch that the reply must wait for. */
 uint64_t requeue_snoozed(struct broker *b, struct message *m, uint64_t delay_ms);

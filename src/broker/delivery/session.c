@@ -9,7 +9,6 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "broker/backlog/delay.h"
-#include "broker/core/failures.h"
 #include "broker/core/internal.h"
 #include "broker/core/lifetime.h"
 #include "broker/core/outbox.h"
@@ -19,6 +18,7 @@
 #include "broker/delivery/roles.h"
 #include "broker/delivery/trim.h"
 #include "broker/tenant/authz.h"
+#include "queue/message/keys.h"
 #include "queue/message/message_history.h"
 #include "queue/metadata_fields.h"
 #include "queue/snapshot/digest.h"
@@ -308,7 +308,8 @@ return_all_lost(struct broker *b, const struct session *x, uint8_t kind)
 /* Requeues the oldest message of a lost session so that it becomes ready just after the others,
  * because it may have crashed a worker that runs one job at a time
  * (decision "the oldest message returns last"). A later order number would not suffice, because a
- * message with an ordered key keeps its own.
+ * message of an ordered queue keeps its own. There, the messages that were published before the
+ * oldest one are postponed too, or they would return to the front.
  *
  * With a fixed rule, several bad messages could take turns at the head of the queue forever. Half of
  * the sessions that may be part of such a cycle therefore keep their order. */
@@ -325,10 +326,13 @@ return_oldest_last(struct broker *b, const struct session *x, uint8_t kind)
         delay_ms = max_u64(delay_ms, message_backoff_ms(m, 0, nth));
         may_be_cycle = may_be_cycle && message_attempts(m) > 1;
     }
-    if (may_be_cycle && digest_mix(DIGEST_SEED, x->number) % 2 == 0)
-        return;
-    failures_add(oldest, kind, b->clock.time_ms);
-    requeue_lost(b, oldest, b->clock.time_ms + delay_ms + 1, kind);
+    LIST_FOREACH_SAFE (node, &x->unacked) {
+        struct message *m = CONTAINER_OF(node, struct message, in_unacked);
+        if (keys_keep_order(x->queue) && m->order < oldest->order)
+            requeue_lost(b, m, message_backoff_ms(m, 0, message_attempts(m)) + 1, kind);
+    }
+    if (!may_be_cycle || digest_mix(DIGEST_SEED, x->number) % 2 != 0)
+        requeue_lost(b, oldest, delay_ms + 1, kind);
 }
 
 /* Requeues the messages that a client had received when it ended a link whose policy is

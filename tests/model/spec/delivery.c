@@ -86,10 +86,12 @@ order_check_lost(const struct copy *c)
     }
     if (has_others && !has_first_attempt)
         return;
+    /* In an ordered queue, earlier publishes become ready with the oldest message, and precede it. */
+    uint64_t end_ms = oldest->ready_ms + (q->settings[KEY_MODE] == ORDERED);
     EACH_COPY (other, q)
         if (other->lost_session == c->lost_session && other->state == WAITING && other != oldest &&
             (q->settings[RETRY_DELAY] == 0 || other->attempts_max == 1))
-            REQUIRE(other->ready_ms < oldest->ready_ms, "Live",
+            REQUIRE(other->ready_ms < end_ms, "Live",
                     "message %u of %s may have crashed its worker, and returns before message %u",
                     oldest->content.m->serial, q->name, other->content.m->serial);
 }

@@ -574,10 +574,12 @@ static const struct {
     {"bggggggg", 8, .crashes_max = 2, .is_ordered = true},
     {"bvgvgvgv", 8, .crashes_max = 2},
     {"bbgbgbbg", 8, .crashes_max = 6},
+    {"bbgbgbbg", 8, .crashes_max = 6, .is_ordered = true},
     /* If the oldest message always returned last, these bad jobs would take turns forever. */
     {"bgb", 2, .crashes_max = 20},
     {"bgggggggb", 8, .crashes_max = 20},
     {"bggggbggggggggbgggggggg", 8, .crashes_max = 20},
+    {"bggggbggggggggbgggggggg", 8, .crashes_max = 20, .is_ordered = true},
 };
 
 START_TEST(a_job_that_crashes_a_plain_worker_holds_back_no_other_job)
