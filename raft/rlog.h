@@ -134,6 +134,9 @@ struct rlog_options {
      * reads this field only if is_rejoining is set and the stored term is 0. Otherwise
      * it may be NULL. */
     const struct rlog_members *initial_members;
+    /* True if the caller knows that this node has been part of a cluster. If the node is blank, it
+     * then rejoins a cluster, but never creates one (rule FOUND). */
+    bool was_member;
 };
 
 /* Opens the log from the term, vote, snapshot and entries in disk->found

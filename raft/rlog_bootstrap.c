@@ -83,6 +83,8 @@ decide_founding(const struct rlog *r, uint64_t *ret_peer)
         return RLOG_BOOTSTRAP_SILENT;
     if (rlog_members_find(&b->initial, r->options.id) == NULL)
         return RLOG_BOOTSTRAP_UNLISTED;
+    if (r->options.was_member)
+        return RLOG_BOOTSTRAP_MISSING;
     return r->now_ms < b->listen_until_ms ? RLOG_BOOTSTRAP_LISTENING : RLOG_BOOTSTRAP_FOUND;
 }
 

@@ -200,9 +200,16 @@ explain_wait(uint64_t wait, uint64_t peer, struct bytes *out)
     case NODE_WAIT_QUORUM:
         bytes_put_text(out, "The cluster exists, but the voters that still have data are "
                             "not a quorum, so confirmed messages may be lost.");
-        return "Stop the nodes that have data, and use 'holdfastctl cluster recover' as described "
-               "under RECOVERING FROM QUORUM LOSS in holdfast-cluster(7). Then run 'holdfastctl "
-               "cluster add' for each waiting node.";
+        return "If this node's data volume is not mounted, mount it and restart the node. "
+               "Otherwise stop the nodes that have data, and use 'holdfastctl cluster recover' as "
+               "described under RECOVERING FROM QUORUM LOSS in holdfast-cluster(7). Then run "
+               "'holdfastctl cluster add' for each waiting node.";
+    case NODE_WAIT_MISSING:
+        bytes_put_text(out, "No member has data, but this node has been part of a cluster, because "
+                            "its one-time-admin-key-file is gone.");
+        return "Mount the data volume and restart the node, or restore a backup. To create an "
+               "empty cluster instead, remove that setting from holdfast.conf and restart the "
+               "node.";
     default:
         bytes_put_text(out, "No member has data, so the node is about to create a new "
                             "cluster.");

@@ -134,6 +134,7 @@ enum node_wait {
     NODE_WAIT_QUORUM,   /* The voters that have data are not a quorum. */
     NODE_WAIT_FOUNDING, /* It is about to create a new cluster. */
     NODE_WAIT_RESTORE,  /* A member was restored from a backup, and the node was not. */
+    NODE_WAIT_MISSING,  /* No member has data, and the node's one-time admin key is gone. */
 };
 
 /* The values that each node measures locally and reports to the leader. */

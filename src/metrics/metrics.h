@@ -112,7 +112,7 @@ struct metrics_quota {
     uint64_t rejected;
 };
 
-#define METRICS_WAITING_BYTES 400
+#define METRICS_WAITING_BYTES 512
 
 struct metrics {
     uint64_t node_id;

@@ -274,6 +274,8 @@ open_replica(struct node *n)
                 .is_crashed = disk_is_crashed(n->disk),
                 .is_rejoining = disk_is_rejoining(n->disk),
                 .initial_members = &c->initial_cluster,
+                /* The file exists from the installation until the cluster has an access key. */
+                .was_member = c->one_time_key_file != NULL && c->initial_admin_key == NULL,
             },
         .broker =
             {

@@ -241,9 +241,9 @@ const EXCEPTIONS = [
     isDetected: true,
   },
   {
-    when: (c) => c.isTotal && (c.procedure === "new bundle" || (c.listsAll && /wiped|old bundle/.test(c.procedure))),
+    when: (c) => c.isTotal && c.founders === 3 && /(new|old) bundle/.test(c.procedure),
     page: CLUSTER_PAGE,
-    says: "If all members of an existing cluster lose their data, they also create a new, empty cluster.",
+    says: "To create an empty cluster instead, install the bundles again",
     keeps: "nothing",
   },
 ];

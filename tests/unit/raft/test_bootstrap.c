@@ -76,6 +76,22 @@ START_TEST(different_initial_members_prevent_a_new_cluster)
 }
 END_TEST
 
+START_TEST(a_former_member_creates_no_cluster_but_rejoins_one)
+{
+    struct lone l;
+    blank_start(&l, 3);
+    l.n->r->options.was_member = true;
+    answer(&l, 2, 0, 0, 3);
+    answer(&l, 3, 0, 0, 3);
+    rig_run(l.rig, LISTEN_MS);
+    ck_assert(is_in(&l, RLOG_BOOTSTRAP_MISSING, 0));
+    answer(&l, 2, 4, 9, 3);
+    answer(&l, 3, 4, 9, 3);
+    ck_assert(!rlog_is_blank(l.n->r));
+    lone_end(&l);
+}
+END_TEST
+
 START_TEST(a_member_that_was_added_later_prevents_a_new_cluster)
 {
     struct lone l;
@@ -175,6 +191,7 @@ suite_bootstrap(void)
     tcase_set_timeout(t, 120);
     tcase_add_test(t, a_cluster_is_created_only_after_all_initial_members_have_answered);
     tcase_add_test(t, different_initial_members_prevent_a_new_cluster);
+    tcase_add_test(t, a_former_member_creates_no_cluster_but_rejoins_one);
     tcase_add_test(t, a_member_that_was_added_later_prevents_a_new_cluster);
     tcase_add_test(t, a_blank_node_takes_the_highest_term_of_all_members_before_it_acknowledges);
     tcase_add_test(t, a_blank_node_asks_the_members_of_the_most_recent_log);
