@@ -286,7 +286,7 @@ admit(struct http_exchange *x, struct admin_request *q)
         x->delay_ms = LOGIN_RETRY_MS;
         return q;
     } else if (x->keys->is_suspended) {
-        (void)fail(x, 503, ACCESS_SUSPENDED_REFUSAL);
+        (void)fail(x, 503, x->keys->is_blank ? ACCESS_BLANK_REFUSAL : ACCESS_SUSPENDED_REFUSAL);
     } else if (x->keys->may_be_old) {
         (void)fail(x, 503, ACCESS_OLD_REFUSAL);
     } else if (q->sign_in.is_used) {

@@ -19,6 +19,7 @@ keyring_init(struct keyring *k)
     /* A newly created replicated state also has no keys and an access_version of 0. */
     k->version = 0;
     k->time_offset_ms = 0;
+    k->is_blank = false;
     k->current_until_ms = 0;
 }
 
@@ -52,6 +53,14 @@ keyring_set_time_offset(struct keyring *k, uint64_t offset_ms)
         return;
     k->time_offset_ms = offset_ms;
     k->version = UINT64_MAX;
+}
+
+void
+keyring_set_blank(struct keyring *k, bool is_blank)
+{
+    if (k->is_blank != is_blank)
+        k->version = UINT64_MAX;
+    k->is_blank = is_blank;
 }
 
 /* Returns the access keys, with their grace periods converted from cluster time to the wall clock. */
@@ -92,6 +101,7 @@ keyring_sync(struct keyring *k,
     if (is_changed) {
         struct access_keys *fresh = is_suspended ? access_keys_new(0) : copy_keys(k, s, wall_ms);
         fresh->is_suspended = is_suspended;
+        fresh->is_blank = k->is_blank;
         k->version = s->access_version;
         replace_keys(k, fresh);
     }

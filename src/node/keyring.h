@@ -19,6 +19,7 @@ struct keyring {
     /* The monotonic time from which the keys may be out of date. It advances only after `keys`. */
     _Atomic uint64_t current_until_ms;
     uint64_t time_offset_ms; /* See keyring_set_time_offset(). */
+    bool is_blank;           /* See keyring_set_blank(). */
 };
 
 /* Initializes a keyring that is suspended, so it accepts no access key yet. */
@@ -29,6 +30,8 @@ void keyring_fini(struct keyring *k);
 
 /* Sets how far cluster time is behind this node's wall clock, for the next keyring_sync(). */
 void keyring_set_time_offset(struct keyring *k, uint64_t offset_ms);
+/* Sets access_keys.is_blank for the next keyring_sync(). */
+void keyring_set_blank(struct keyring *k, bool is_blank);
 /* Updates the copy of the access keys that the network threads use, and returns true if
  * it has changed. The copy changes with the keys in the replicated state, with
  * is_suspended (see struct access_keys), and when a key or a rotated secret has expired at wall_ms.

@@ -99,6 +99,7 @@ struct access_keys {
     /* True if this node has been out of contact with the leader for so long that it accepts
      * no access key. The set is then empty. */
     bool is_suspended;
+    bool is_blank; /* True if this node has no data yet. The set is then suspended. */
     /* The earliest time at which a key or the previous secret of a key expires, or
      * UINT64_MAX. The set must be rebuilt at that time. */
     uint64_t expires_ms;
@@ -156,6 +157,10 @@ struct access_login {
 #define ACCESS_LOGIN_REFUSAL "there is no access key with this id and secret, or it has expired"
 #define ACCESS_OLD_REFUSAL                                                                         \
     "this node's access keys do not allow the request, but they may be out of date: try again"
+/* `setup restore` recognizes a node without data by this text. */
+#define ACCESS_BLANK_REFUSAL                                                                       \
+    "this node has no data, so it accepts no access key: "                                         \
+    "run 'holdfastctl problems' on its machine"
 #define ACCESS_SUSPENDED_REFUSAL                                                                   \
     "this node is out of contact with the leader, so it accepts no access key: "                   \
     "use another node or this node's control socket"

@@ -12,6 +12,7 @@
 #include "ctl/commands/setup_dir.h"
 #include "ctl/transport/https.h"
 #include "ctl/transport/socket.h"
+#include "rpc/access.h"
 
 #include <arpa/inet.h>
 #include <inttypes.h>
@@ -277,17 +278,19 @@ ctl_setup_create(const struct options *o, char **argv)
 
 /* --- Requests to the cluster --- */
 
-/* Sends a command to the cluster's admin ports. Prints an error unless the command
- * succeeds. The caller releases `answer` with control_reply_fini() in every case. */
+/* Sends a command to the admin port at url, or to the context's URLs if url is NULL. Prints an error
+ * unless the command succeeds. The caller releases `answer` with control_reply_fini() in every case. */
 static enum ctl_exit
 request(const struct options *o,
         const struct setup_dir *d,
+        const char *url,
         const char *const *argv,
         struct control_reply *answer)
 {
     struct context c;
     enum ctl_exit code = setup_dir_context(o, d, &c);
-    struct https_target target = {.urls = c.url, .ca = c.ca[0] != '\0' ? c.ca : NULL, .key = c.key};
+    struct https_target target = {
+        .urls = url != NULL ? url : c.url, .ca = c.ca[0] != '\0' ? c.ca : NULL, .key = c.key};
     o->state->https = &target;
     if (code == CTL_DONE)
         code = control_request(o, argv, answer);
@@ -330,7 +333,7 @@ static enum ctl_exit
 refresh_members(const struct options *o, struct setup_dir *d, struct setup_nodes *ret_members)
 {
     struct control_reply answer = {0};
-    enum ctl_exit code = request(o, d, WORDS("cluster", "members"), &answer);
+    enum ctl_exit code = request(o, d, NULL, WORDS("cluster", "members"), &answer);
     if (code == CTL_DONE && !parse_members(&answer, ret_members))
         code = ctl_fail(o, CTL_NO_LEADER,
                         "the cluster has no leader: start its nodes, and check "
@@ -355,6 +358,34 @@ refresh_members(const struct options *o, struct setup_dir *d, struct setup_nodes
 
 /* --- restore --- */
 
+/* Checks that a rehearsal in a copy of the directory shares no host with the original. Its context
+ * and its installation commands would otherwise lead there. */
+static enum ctl_exit
+check_other_hosts(const struct options *o, const struct setup_dir *d)
+{
+    for (size_t i = 0; i < d->nodes.count; i++)
+        if (setup_nodes_index(&d->earlier_nodes, d->nodes.nodes[i].host) < d->earlier_nodes.count)
+            return ctl_fail(o, CTL_USAGE,
+                            "%s is a host of the cluster from which %s was copied: name other "
+                            "hosts after the backup, or stop that cluster and omit --force",
+                            d->nodes.nodes[i].host, d->path);
+    return CTL_DONE;
+}
+
+/* Removes the names under which clients reach the original cluster. The copy accepts the same keys,
+ * so a client would not notice where such a name has led it. */
+static enum ctl_exit
+isolate_copy(const struct options *o, struct setup_dir *d)
+{
+    char host[PATH_MAX];
+    setup_config_get(d->settings, "client-host", host);
+    if (host[0] != '\0' || d->queue_domain[0] != '\0')
+        ctl_note(o, "with --force, the restored cluster does not inherit client-host and the queue "
+                    "domain, because they lead to the original");
+    d->queue_domain[0] = '\0';
+    return setup_settings_update(o, "client-host=\n", d->settings);
+}
+
 /* Selects the hosts in argv, or else the last known members. */
 static enum ctl_exit
 choose_members(const struct options *o,
@@ -377,22 +408,65 @@ choose_members(const struct options *o,
     return code == CTL_DONE ? check_hosts(o, hosts->nodes, hosts->count) : code;
 }
 
-/* Checks that the directory's cluster does not run, because it would lose its directory. */
+enum presence {
+    PRESENCE_NONE,  /* No admin port has replied. */
+    PRESENCE_BLANK, /* A node has replied that it has no data. */
+    PRESENCE_DATA,  /* A node has sent any other reply or error. */
+};
+
+/* Sends a request to the admin port at url, or to the context's URLs if url is NULL. */
+static enum presence
+find_presence(const struct options *o, const struct setup_dir *d, const char *url)
+{
+    struct control_reply answer = {0};
+    ctl_silence(o, true);
+    enum ctl_exit code = request(o, d, url, WORDS("cluster", "members"), &answer);
+    ctl_silence(o, false);
+    control_reply_fini(&answer);
+    if (code != CTL_DONE && strstr(o->state->silenced, ACCESS_BLANK_REFUSAL) != NULL)
+        return PRESENCE_BLANK;
+    return code == CTL_UNREACHABLE || code == CTL_TIMEOUT ? PRESENCE_NONE : PRESENCE_DATA;
+}
+
+/* Returns true if the node's admin port is open, unless the node says that it has no data. A node
+ * that hangs or has an expired certificate cannot reply, but may have data. */
+static bool
+may_have_data(const struct options *o, const struct setup_dir *d, const struct setup_node *node)
+{
+    unsigned port = setup_config_port(d->settings, "admin-listen");
+    struct bytes url = {0};
+    struct probe p = setup_probe(node->host, port, "");
+    X509_free(p.cert);
+    if (p.result != PROBE_ANSWERED)
+        return p.result == PROBE_NOT_TLS;
+    setup_put_url(node, port, &url);
+    bool is_blank = find_presence(o, d, (const char *)url.data) == PRESENCE_BLANK;
+    bytes_fini(&url);
+    return !is_blank;
+}
+
+/* Checks that no node of the directory's cluster runs with data. That data may be newer than the
+ * backup, and the cluster would lose its directory. */
 static enum ctl_exit
 check_lost(const struct options *o, const struct setup_dir *d)
 {
-    struct control_reply answer = {0};
-    struct setup_nodes members;
-    ctl_silence(o, true);
-    enum ctl_exit code = request(o, d, WORDS("cluster", "members"), &answer);
-    ctl_silence(o, false);
-    bool is_running = code == CTL_DENIED || (code == CTL_DONE && parse_members(&answer, &members));
-    control_reply_fini(&answer);
-    return !is_running ? CTL_DONE
-                       : ctl_fail(o, CTL_REFUSED,
-                                  "the cluster of %s still runs: stop its nodes, or use --force "
-                                  "with a copy of the directory to restore a second cluster",
-                                  d->path);
+    struct context context;
+    enum ctl_exit code = setup_dir_context(o, d, &context);
+    context_fini(&context);
+    if (code != CTL_DONE)
+        return code;
+    const char *running = NULL;
+    for (size_t i = 0; i < d->nodes.count && running == NULL; i++)
+        if (may_have_data(o, d, &d->nodes.nodes[i]))
+            running = d->nodes.nodes[i].host;
+    /* The context can reach the nodes through a proxy or a load balancer. */
+    if (running == NULL && find_presence(o, d, NULL) != PRESENCE_DATA)
+        return CTL_DONE;
+    return ctl_fail(o, CTL_REFUSED,
+                    "the cluster of %s still runs on %s, and its data may be newer than the "
+                    "backup: keep that data with 'cluster recover', or stop all nodes. To restore "
+                    "a second cluster, use --force with a copy of the directory",
+                    d->path, running != NULL ? running : "the context's URL");
 }
 
 static void
@@ -424,6 +498,8 @@ put_restore(const struct options *o,
             text,
             "\nThe backup does not accept the earlier admin key, so the restore adds the key %s.",
             d->admin_key.id);
+    if (o->is_forced)
+        bytes_put_text(text, "\nThe original's access keys and passwords also open this cluster.");
     if (o->is_forced &&
         (o->node_settings == NULL || strstr(o->node_settings, "cluster-name=") == NULL))
         bytes_put_text(text, "\nThe name in the console is unchanged. For a rehearsal, "
@@ -446,6 +522,7 @@ ctl_setup_restore(const struct options *o, char **argv)
     struct setup_backup backup = {0};
     struct bytes text = {0};
     struct setup_dir *d = setup_dir_new(o);
+    char context[sizeof d->context];
     enum ctl_exit code = setup_dir_load(o, d);
     if (code == CTL_DONE)
         code = choose_members(o, d, argv + 1, &hosts);
@@ -453,12 +530,15 @@ ctl_setup_restore(const struct options *o, char **argv)
     if (code == CTL_DONE)
         code = setup_backup_verify(o, argv[0], key, &backup);
     explicit_bzero(key, sizeof key);
-    if (code == CTL_DONE && !o->is_forced)
-        code = check_lost(o, d);
+    if (code == CTL_DONE)
+        code = o->is_forced ? isolate_copy(o, d) : check_lost(o, d);
+    memcpy(context, d->context, sizeof context);
     /* A repeated restore needs a new token too. A survivor of the earlier one has other entries
      * with the same terms and indexes, which Raft would treat as equal. */
     if (code == CTL_DONE)
         code = setup_dir_begin_restore(o, d, &hosts, &backup);
+    if (code == CTL_DONE && o->is_forced && strcmp(context, d->context) != 0)
+        code = check_other_hosts(o, d);
     if (code == CTL_DONE)
         code = setup_dir_configure(o, d);
     for (size_t i = 0; i < d->founders.count && code == CTL_DONE; i++)
@@ -488,7 +568,7 @@ request_invitation(const struct options *o,
     char members[SETUP_NODES_MAX * (SETUP_HOST_BYTES + 32)] = "";
     struct control_reply answer = {0};
     (void)snprintf(id, sizeof id, "%" PRIu64, node->id);
-    enum ctl_exit code = request(o, d, WORDS("cluster", "invite", id, address), &answer);
+    enum ctl_exit code = request(o, d, NULL, WORDS("cluster", "invite", id, address), &answer);
     if (code == CTL_DONE &&
         (!slice_equal_text(reply_text(&answer.fields, "cluster_token"), d->token) ||
          !reply_copy_text(&answer.fields, "initial_cluster", members, sizeof members) ||

@@ -661,8 +661,8 @@ setup_dir_issue(const struct options *o,
 
 /* --- Context --- */
 
-static void
-put_url(const struct setup_node *node, unsigned port, struct bytes *out)
+void
+setup_put_url(const struct setup_node *node, unsigned port, struct bytes *out)
 {
     bytes_put_text(out, "https://");
     setup_put_address(node->host, port, out);
@@ -677,7 +677,7 @@ has_url(const struct context *c, const struct setup_nodes *nodes, unsigned port)
     bool is_found = false;
     for (size_t i = 0; i < nodes->count && !is_found; i++) {
         bytes_clear(&url);
-        put_url(&nodes->nodes[i], port, &url);
+        setup_put_url(&nodes->nodes[i], port, &url);
         is_found = strstr(c->url, text_of(&url)) != NULL;
     }
     bytes_fini(&url);
@@ -700,7 +700,7 @@ set_urls(const struct setup_dir *d, struct context *c)
     for (size_t i = 0, used = 0; i < d->nodes.count; i++) {
         bytes_clear(&url);
         bytes_put_text(&url, used > 0 ? "," : "");
-        put_url(&d->nodes.nodes[i], setup_config_port(d->settings, "admin-listen"), &url);
+        setup_put_url(&d->nodes.nodes[i], setup_config_port(d->settings, "admin-listen"), &url);
         if (used + url.size > sizeof c->url)
             break;
         memcpy(c->url + used, url.data, url.size);

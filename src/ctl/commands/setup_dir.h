@@ -108,6 +108,8 @@ enum ctl_exit setup_dir_issue(const struct options *o,
  * setup_dir_save_context(). */
 enum ctl_exit setup_dir_save(const struct options *o, struct setup_dir *d) MUST_USE;
 
+/* Appends the URL of a node's admin port and a NUL. */
+void setup_put_url(const struct setup_node *node, unsigned port, struct bytes *out);
 /* Builds the holdfastctl context (the connection settings) for the cluster's admin
  * ports. If the context is already saved, keeps its access key, because the operator
  * may have replaced the initial admin key. Also keeps URLs and a CA that the operator has

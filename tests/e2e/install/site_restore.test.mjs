@@ -107,6 +107,48 @@ test("the first node of a cluster that has grown does not create another one aft
   await succeeds(`holdfastctl --socket ${data(first)}/control.sock --timeout 1 queue list | grep kept`);
 });
 
+test("nodes without their volumes create no cluster, and only nodes with data prevent a restore", async (t) => {
+  const hosts = [8, 9, 10].map((n) => `127.49.${process.pid % 256}.${n}`);
+  const ctl = "HOME=$PWD/volumes.home holdfastctl";
+  const local = (host) => `holdfastctl --socket ${data(host)}/control.sock --timeout 1`;
+  const restore = "HOME=$PWD/copy holdfastctl setup restore volumes.backup --dir copy/volumes";
+  const copy = () => must("rm -rf copy; mkdir copy; cp -a volumes copy");
+  const mount = async (host) => {
+    await kill(host);
+    must(`rm -r ${data(host)}; mv ${host}.volume ${data(host)}`);
+    start(host);
+  };
+  t.after(() => kill(...hosts));
+  must(`mkdir volumes.home ${hosts.join(" ")}; ${ctl} setup create ${hosts.join(" ")} --dir volumes`);
+  for (const host of hosts) must(`holdfastctl setup install volumes/${host}.bundle --root ${host}`);
+  for (const host of hosts) start(host);
+  await until(() => sh(`${ctl} --timeout 1 queue declare kept`).status === 0);
+  must(`${ctl} backup volumes.backup`);
+  await until(
+    () => sh(`ls ${hosts.map((host) => `${host}/var/lib/holdfast`).join(" ")} | grep admin.key`).status !== 0,
+  );
+  await kill(...hosts);
+  for (const host of hosts) must(`mv ${data(host)} ${host}.volume; mkdir ${data(host)}`);
+  for (const host of hosts) start(host);
+  for (const host of hosts) await until(() => /Mount the data volume/.test(sh(`${local(host)} problems`).stdout));
+  assert.match(sh(`${ctl} --timeout 1 queue list`).stderr, /has no data/);
+  copy();
+  must(restore);
+
+  // The last node has no leader and accepts no access key.
+  await mount(hosts[2]);
+  await until(() => /mount it and restart/.test(sh(`${local(hosts[0])} problems`).stdout));
+  copy();
+  rejects(restore, /still runs.*cluster recover/, "copy");
+  nodes.get(hosts[2]).child.kill("SIGSTOP");
+  rejects(restore, /still runs/, "copy");
+  nodes.get(hosts[2]).child.kill("SIGCONT");
+
+  // The first node has really lost its volume.
+  await mount(hosts[1]);
+  await until(() => sh(`${local(hosts[0])} queue list | grep kept`).status === 0);
+});
+
 let created;
 
 test("a node keeps no file with the admin key, even if its installation is repeated", async () => {
@@ -184,6 +226,20 @@ test("a rehearsal is reminded to change the cluster's name", () => {
   assert.match(must(`mkdir other; cp -a holdfast-cluster rehearsal; ${restore}`), /--set cluster-name=/);
   assert.doesNotMatch(must(`${restore} --set cluster-name=rehearsal`), /--set/);
   assert.match(read(`rehearsal/${a}.bundle`), /cluster-name=rehearsal/);
+});
+
+test("a rehearsal inherits no name and no host of the original", () => {
+  const restore = (options) => `HOME=$PWD/named.home holdfastctl setup restore early ${options} --force`;
+  must(`mkdir named.home
+    HOME=$PWD/named.home holdfastctl setup create ${b} --dir named --dns q.example.net --queue-domain queues.example.net
+    cp -a named trial; cp -a named chosen`);
+  for (const hosts of ["", b]) rejects(restore(`${hosts} --dir trial`), /name other hosts/, "trial");
+  const text = must(restore(`${a} --dir trial`));
+  assert.match(text, new RegExp(`^AMQP: .*@${a}:`, "m"));
+  assert.doesNotMatch(text + read(`trial/${a}.bundle`), new RegExp(`example\\.net|${b}`));
+  must(restore(`${a} --dir chosen --set client-host=test.example.net --queue-domain tests.example.net`));
+  assert.match(read(`chosen/${a}.bundle`), /client-host=test\.example\.net/);
+  assert.match(read(`chosen/${a}.bundle`), /tests\.example\.net/);
 });
 
 test("no new admin key is announced if the backup has no room for it", () => {
