@@ -184,7 +184,8 @@ explain_wait(uint64_t wait, uint64_t peer, struct bytes *out)
                      peer);
         return "Start that member, or look for peer.unreachable in the waiting node's "
                "log. If that member is gone for good, see STARTING WITHOUT DATA in "
-               "holdfast-cluster(7). After a restore, you can start again on one host with "
+               "holdfast-cluster(7). After a restore, you can stop the nodes and start again on "
+               "one host with "
                "'holdfastctl setup restore FILE HOST' (docs/operations/backup.md).";
     case NODE_WAIT_RESTORE:
         bytes_printf(out, "Node %" PRIu64 " was restored from a backup, and this node was not.",
@@ -208,8 +209,8 @@ explain_wait(uint64_t wait, uint64_t peer, struct bytes *out)
         bytes_put_text(out, "No member has data, but this node has been part of a cluster, because "
                             "its one-time-admin-key-file is gone.");
         return "Mount the data volume and restart the node, or restore a backup. To create an "
-               "empty cluster instead, remove that setting from holdfast.conf and restart the "
-               "node.";
+               "empty cluster instead, remove that setting from holdfast.conf, restart the "
+               "node, and create an access key.";
     default:
         bytes_put_text(out, "No member has data, so the node is about to create a new "
                             "cluster.");

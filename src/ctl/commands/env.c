@@ -17,7 +17,8 @@ print_environment(const struct options *o, const struct environment_source *sour
     ctl_result_init(&r);
     environment_init(&e, source);
     environment_put_shell(&e, &r.text);
-    bytes_put_text(&r.text, "# To set these variables, run: eval \"$(holdfastctl env)\"");
+    bytes_printf(&r.text, "# To set these variables, run: eval \"$(holdfastctl%s%s env)\"",
+                 o->context != NULL ? " --context " : "", o->context != NULL ? o->context : "");
     environment_put_json(&e, &r.w);
     (void)ctl_result_end(o, &r, CTL_DONE);
     explicit_bzero(&e, sizeof e);

@@ -358,30 +358,41 @@ refresh_members(const struct options *o, struct setup_dir *d, struct setup_nodes
 
 /* --- restore --- */
 
-/* Checks that a rehearsal in a copy of the directory shares no host with the original. Its context
- * and its installation commands would otherwise lead there. */
-static enum ctl_exit
-check_other_hosts(const struct options *o, const struct setup_dir *d)
+/* Returns a host that the restored cluster shares with the earlier one, or NULL. */
+static const char *
+find_shared_host(const struct setup_dir *d)
 {
     for (size_t i = 0; i < d->nodes.count; i++)
         if (setup_nodes_index(&d->earlier_nodes, d->nodes.nodes[i].host) < d->earlier_nodes.count)
-            return ctl_fail(o, CTL_USAGE,
-                            "%s is a host of the cluster from which %s was copied: name other "
-                            "hosts after the backup, or stop that cluster and omit --force",
-                            d->nodes.nodes[i].host, d->path);
-    return CTL_DONE;
+            return d->nodes.nodes[i].host;
+    return NULL;
 }
 
-/* Removes the names under which clients reach the original cluster. The copy accepts the same keys,
- * so a client would not notice where such a name has led it. */
+/* Separates a forced restore on other hosts, which is a rehearsal, from the original. Both accept
+ * the same keys, so a client would not notice if a name or a context led it to the wrong one. */
 static enum ctl_exit
-isolate_copy(const struct options *o, struct setup_dir *d)
+isolate_rehearsal(const struct options *o, struct setup_dir *d, const char *earlier_context)
 {
     char host[PATH_MAX];
+    const char *shared = find_shared_host(d);
+    bool is_renamed = strcmp(earlier_context, d->context) != 0;
+    if (shared != NULL && is_renamed)
+        return ctl_fail(o, CTL_USAGE,
+                        "%s is a host of the cluster from which %s was copied: name other hosts "
+                        "after the backup, or stop that cluster and omit --force",
+                        shared, d->path);
+    if (shared != NULL)
+        return CTL_DONE;
+    if (!is_renamed && context_exists(d->context))
+        return ctl_fail(o, CTL_USAGE,
+                        "the context '%s' would lead to the second cluster: use --dir with a copy "
+                        "of the directory under another name, or stop the first cluster and omit "
+                        "--force",
+                        d->context);
     setup_config_get(d->settings, "client-host", host);
     if (host[0] != '\0' || d->queue_domain[0] != '\0')
-        ctl_note(o, "with --force, the restored cluster does not inherit client-host and the queue "
-                    "domain, because they lead to the original");
+        ctl_note(o, "the second cluster inherits neither client-host nor the queue domain, because "
+                    "they lead to the original");
     d->queue_domain[0] = '\0';
     return setup_settings_update(o, "client-host=\n", d->settings);
 }
@@ -462,11 +473,12 @@ check_lost(const struct options *o, const struct setup_dir *d)
     /* The context can reach the nodes through a proxy or a load balancer. */
     if (running == NULL && find_presence(o, d, NULL) != PRESENCE_DATA)
         return CTL_DONE;
-    return ctl_fail(o, CTL_REFUSED,
-                    "the cluster of %s still runs on %s, and its data may be newer than the "
-                    "backup: keep that data with 'cluster recover', or stop all nodes. To restore "
-                    "a second cluster, use --force with a copy of the directory",
-                    d->path, running != NULL ? running : "the context's URL");
+    return ctl_fail(
+        o, CTL_REFUSED,
+        "the cluster of %s still runs on %s, and may have newer data than the backup: "
+        "stop its nodes, or use 'cluster recover' if it has only lost its majority. For a "
+        "rehearsal, use --force with a copy of the directory under another name",
+        d->path, running != NULL ? running : "the context's URL");
 }
 
 static void
@@ -530,15 +542,15 @@ ctl_setup_restore(const struct options *o, char **argv)
     if (code == CTL_DONE)
         code = setup_backup_verify(o, argv[0], key, &backup);
     explicit_bzero(key, sizeof key);
-    if (code == CTL_DONE)
-        code = o->is_forced ? isolate_copy(o, d) : check_lost(o, d);
+    if (code == CTL_DONE && !o->is_forced)
+        code = check_lost(o, d);
     memcpy(context, d->context, sizeof context);
     /* A repeated restore needs a new token too. A survivor of the earlier one has other entries
      * with the same terms and indexes, which Raft would treat as equal. */
     if (code == CTL_DONE)
         code = setup_dir_begin_restore(o, d, &hosts, &backup);
-    if (code == CTL_DONE && o->is_forced && strcmp(context, d->context) != 0)
-        code = check_other_hosts(o, d);
+    if (code == CTL_DONE && o->is_forced)
+        code = isolate_rehearsal(o, d, context);
     if (code == CTL_DONE)
         code = setup_dir_configure(o, d);
     for (size_t i = 0; i < d->founders.count && code == CTL_DONE; i++)

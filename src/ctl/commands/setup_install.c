@@ -568,6 +568,10 @@ write_state(const struct install *in)
         return setup_backup_restore(in->o, config, key);
     if (!in->bundle.is_joining && key[0] != '\0')
         code = setup_write(in->o, in->state, "admin.key", key, 0600, owner);
+    else if (!in->bundle.is_joining && !setup_config_is_alone(&in->bundle))
+        ctl_note(in->o,
+                 "this bundle has no admin key, so the node can only rejoin a cluster. A new "
+                 "cluster needs the original bundles from the setup directory");
     if (code != CTL_DONE || (!in->bundle.is_joining && !setup_config_is_alone(&in->bundle)))
         return code;
     const char *mode = in->bundle.is_joining ? "--join" : "--init";

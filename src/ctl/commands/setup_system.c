@@ -332,7 +332,7 @@ setup_probe(const char *host, unsigned port, const char *ca_pem)
             (void)getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &size);
         if (error == 0)
             shake_hands(fd, ca_pem, deadline_ms, &p);
-        else if (error == ECONNREFUSED)
+        else if (error == ECONNREFUSED && p.result != PROBE_NOT_TLS)
             p.result = PROBE_CLOSED;
         else
             p.error = strerror(error);

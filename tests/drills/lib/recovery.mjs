@@ -243,7 +243,7 @@ const EXCEPTIONS = [
   {
     when: (c) => c.isTotal && c.founders === 3 && /(new|old) bundle/.test(c.procedure),
     page: CLUSTER_PAGE,
-    says: "To create an empty cluster instead, install the bundles again",
+    says: "To create an empty cluster instead, stop the nodes, move their configuration and data directories away",
     keeps: "nothing",
   },
 ];
@@ -411,6 +411,7 @@ class Trial {
   async apply() {
     const first = await this.procedure.first?.(this.affected, this.all);
     this.hasNewToken = first?.isOk;
+    if (first && this.c.isReachable) assert.ok(!first.isOk, `${first.line} has succeeded`);
     const results = first?.isOk === false ? [first] : await Promise.all(this.affected.map((m) => this.applyTo(m)));
     const refusals = results.filter((result) => result?.isOk === false);
     for (const { line, err } of refusals) assert.match(err, REFUSALS, line);

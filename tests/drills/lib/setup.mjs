@@ -298,7 +298,11 @@ async function restore() {
       60000,
       500,
     );
-    await must(`holdfastctl setup restore backup ${[1, 2, 3].map(name).join(" ")}`);
+    const setupRestore = `holdfastctl setup restore backup ${[1, 2, 3].map(name).join(" ")}`;
+    await rejects(setupRestore, /still runs/, () => certificates(1));
+    await must(on(1, "systemctl stop holdfast"));
+    await must(setupRestore);
+    await must(on(1, "systemctl start holdfast"));
     await must(`${fromBackup(3)} && ${fromBackup(2)}`);
     await until(
       async () => (await must(on(2, "journalctl -u holdfast"))).includes("node 1 has not answered"),

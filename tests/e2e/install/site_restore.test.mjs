@@ -234,6 +234,9 @@ test("a rehearsal inherits no name and no host of the original", () => {
     HOME=$PWD/named.home holdfastctl setup create ${b} --dir named --dns q.example.net --queue-domain queues.example.net
     cp -a named trial; cp -a named chosen`);
   for (const hosts of ["", b]) rejects(restore(`${hosts} --dir trial`), /name other hosts/, "trial");
+  rejects(restore(`${a} --dir named`), /under another name/, "named named.home");
+  must(restore("--dir named"));
+  assert.match(read(`named/${b}.bundle`), /client-host=q\.example\.net/);
   const text = must(restore(`${a} --dir trial`));
   assert.match(text, new RegExp(`^AMQP: .*@${a}:`, "m"));
   assert.doesNotMatch(text + read(`trial/${a}.bundle`), new RegExp(`example\\.net|${b}`));
