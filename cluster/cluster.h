@@ -30,6 +30,7 @@
 #ifndef HF_CLUSTER_CLUSTER_H
 #define HF_CLUSTER_CLUSTER_H
 
+#include "base/link_fault.h"
 #include "raft/rlog.h"
 
 #include <uv.h>
@@ -71,6 +72,7 @@ struct cluster_peer_info {
     /* Why the peer rejected this node's last connection attempt, as an enum
      * frame_refusal. It is 0 if the peer sent no refusal. */
     uint8_t refusal;
+    struct link_fault fault; /* Why the direct link is down. */
 };
 
 struct cluster_callbacks {

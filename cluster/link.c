@@ -207,6 +207,7 @@ finish_tls(struct peer_link *l, enum status status)
         finish_errno(l, error);
     } else {
         cluster_tls_error(l->ssl, reason);
+        l->end.fault = LINK_FAULT_TLS;
         finish(l, status, "%s", reason);
     }
 }
@@ -280,10 +281,17 @@ on_tick(uv_timer_t *timer)
     }
 }
 
+static enum link_fault_kind
+fault_of(enum frame_refusal refusal)
+{
+    return refusal == FRAME_REFUSE_CLUSTER ? LINK_FAULT_OTHER_NODE : LINK_FAULT_HELLO;
+}
+
 static void
 refuse(struct peer_link *l, enum frame_refusal refusal, uint64_t node)
 {
     uint8_t code = (uint8_t)refusal;
+    l->end.fault = fault_of(refusal);
     if (!l->is_dialled) {
         outq_put_own_frame(&l->out, FRAME_REFUSAL, slice_of(&code, 1));
         step_write(l);
@@ -301,6 +309,7 @@ handle_hello(struct peer_link *l, uint8_t kind, struct blob *body)
     if (kind == FRAME_REFUSAL && l->is_dialled) {
         enum frame_refusal refusal = frame_refusal_read(blob_slice(body));
         l->end.refusal = refusal;
+        l->end.fault = fault_of(refusal);
         finish(l, ST_DENIED, "the peer refused this node: %s", frame_refusal_name(refusal));
         return;
     }
@@ -392,6 +401,7 @@ step_handshake(struct peer_link *l)
     /* Verify the certificate first, so that the hello is sent only to the node that
      * this link was meant to reach. */
     if (l->is_dialled && cluster_tls_check_peer(l->ssl, l->o.peer) != ST_OK) {
+        l->end.fault = LINK_FAULT_OTHER_NODE;
         finish(l, ST_DENIED, "the peer's certificate does not name the dialled node");
         return;
     }

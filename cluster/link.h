@@ -24,6 +24,7 @@
 #ifndef HF_CLUSTER_LINK_H
 #define HF_CLUSTER_LINK_H
 
+#include "base/link_fault.h"
 #include "cluster/frame.h"
 #include "cluster/pulse.h"
 #include "cluster/refcount.h"
@@ -45,7 +46,8 @@ struct link_end {
     bool was_reset;   /* True if the other side closed or reset the connection. */
     /* The refusal that the peer sent instead of its hello. */
     enum frame_refusal refusal;
-    char text[TLS_REASON_MAX]; /* A description for the log. */
+    enum link_fault_kind fault; /* LINK_FAULT_NONE for an error of the socket or a timeout. */
+    char text[TLS_REASON_MAX];  /* A description for the log. */
 };
 
 struct link_callbacks {

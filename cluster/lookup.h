@@ -19,7 +19,7 @@ struct lookup;
 struct lookup_result {
     struct sockaddr_storage addrs[LOOKUP_ADDRS_MAX];
     uint32_t count;
-    const char *error; /* The error message, or NULL on success. */
+    const char *error; /* The static error message, or NULL on success. */
 };
 
 /* Receives the result of a lookup, which is borrowed. */

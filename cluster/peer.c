@@ -63,6 +63,7 @@ struct peer {
     uint32_t target_next;
     struct sockaddr_storage last;
     bool has_last;
+    const char *lookup_error; /* The static message if the latest lookup has failed, or NULL. */
     bool is_down_pending;
     bool was_refused; /* The was_refused argument for the pending down_cb. */
     /* How many times on_verdict() has postponed the pending down_cb to wait for the
@@ -163,11 +164,31 @@ wait(struct peer *p)
         schedule_down(p, p->was_refused, 0);
 }
 
+/* Logs a failed attempt to reach the peer, and remembers it for cluster_peer(). */
 static void
-log_unreachable(struct peer *p, const char *cause)
+note_fault(struct peer *p, enum link_fault_kind kind, const char *cause)
 {
+    p->info.fault.kind = kind;
+    snprintf(p->info.fault.text, sizeof p->info.fault.text, "%s", cause);
     log_limited(LOG_WARN, "peer.unreachable", "peer=%" PRIu64 " address=%s cause=%s", p->info.id,
                 log_quote(p->text), log_quote(cause));
+}
+
+/* If the name does not resolve, the dial has used the last working address. Both errors matter,
+ * because the peer may have moved or stopped. */
+static void
+note_failed_dial(struct peer *p, const struct link_end *end)
+{
+    char cause[sizeof p->info.fault.text];
+    if (p->lookup_error != NULL) {
+        snprintf(cause, sizeof cause, "%s; at the last working address: %s", p->lookup_error,
+                 end->text);
+        note_fault(p, LINK_FAULT_NAME, cause);
+    } else if (end->fault != LINK_FAULT_NONE) {
+        note_fault(p, end->fault, end->text);
+    } else {
+        note_fault(p, end->was_refused ? LINK_FAULT_REFUSED : LINK_FAULT_NETWORK, end->text);
+    }
 }
 
 /* --- Dialling --- */
@@ -205,7 +226,7 @@ dial_targets(struct peer *p)
             return;
         }
         p->was_refused = p->was_refused || end.was_refused;
-        log_unreachable(p, end.text);
+        note_failed_dial(p, &end);
     }
     wait(p);
 }
@@ -227,14 +248,14 @@ dial(struct peer *p)
 
     uv_timer_stop(&p->retry);
     if (p->address.port[0] == '\0') {
-        log_unreachable(p, "invalid address: expected host:port");
+        note_fault(p, LINK_FAULT_NAME, "invalid address: expected host:port");
         wait(p);
     } else if (address_numeric(&p->address, &target) == ST_OK) {
         dial_one(p, &target);
     } else if (lookup_start(p->lookup, &p->address) == ST_OK) {
         set_state(p, PEER_RESOLVING);
     } else {
-        log_unreachable(p, "cannot start the DNS lookup");
+        note_fault(p, LINK_FAULT_NAME, "cannot start the DNS lookup");
         wait(p);
     }
 }
@@ -257,8 +278,9 @@ on_found(void *ctx, const struct lookup_result *result)
     struct peer *p = ctx;
     if (p->state != PEER_RESOLVING)
         return;
+    p->lookup_error = result->error;
     if (result->error != NULL)
-        log_unreachable(p, result->error);
+        note_fault(p, LINK_FAULT_NAME, result->error);
     memcpy(p->targets, result->addrs, sizeof p->targets);
     p->target_count = result->count;
     p->target_next = 0;
@@ -297,6 +319,8 @@ on_open(void *ctx)
     p->has_last = true;
     p->up_ms = uv_now(p->o.loop);
     p->info.is_connected = true;
+    p->info.fault.kind = LINK_FAULT_NONE;
+    p->lookup_error = NULL;
     log_event(LOG_INFO, "peer.up", "peer=%" PRIu64 " address=%s", p->info.id, log_quote(p->text));
     if (p->is_down_pending) {
         uv_timer_stop(&p->verdict);
@@ -338,7 +362,7 @@ on_closed(void *ctx, const struct link_end *end)
             wait(p);
         return;
     }
-    log_unreachable(p, end->text);
+    note_failed_dial(p, end);
     p->was_refused = p->was_refused || end->was_refused;
     if (p->is_down_pending && end->was_reset && p->reset_retries > 0) {
         /* A dying process may close its listener last, so it can still accept the dial
@@ -409,6 +433,8 @@ set_address(struct peer *p, const char *text)
 {
     snprintf(p->text, sizeof p->text, "%s", text);
     p->has_last = false;
+    p->info.fault.kind = LINK_FAULT_NONE;
+    p->lookup_error = NULL;
     if (address_parse(text, &p->address) != ST_OK || p->address.host[0] == '\0')
         p->address = (struct address){0};
 }

@@ -167,7 +167,7 @@ struct rlog_recovery {
      * index. */
     uint64_t target;
     uint64_t target_term; /* The term of the leader that reported `target`. */
-    /* The end of the grace period: the time at which recovery ends if no leader makes
+    /* The end of the grace period: the time from which this node votes if no leader makes
      * contact. UINT64_MAX if there is no such time. */
     uint64_t deadline_ms;
     uint64_t heard_ms; /* The time of the last contact with a leader. */
@@ -308,6 +308,7 @@ struct rlog {
     bool is_log_full;      /* True if the disk module reports a full disk. */
     bool is_reported_full; /* The value from rlog_report_full(). */
     struct rlog_peer peers[RLOG_PEERS_MAX];
+    uint64_t found_commit; /* See rlog_found.commit. */
     struct rlog_recovery recovery;
     struct rlog_bootstrap *bootstrap; /* NULL unless the node started blank. */
     struct rlog_fast_election fast;
@@ -579,6 +580,9 @@ bool rlog_recovery_may_campaign(struct rlog *r);
 /* Returns true if the recovery rules let this node vote for a candidate with this last
  * entry. */
 bool rlog_recovery_may_vote(struct rlog *r, uint64_t last_term, uint64_t last_index);
+/* Reports that this node has voted for a candidate with this last entry, which may be itself. If only
+ * the end of the grace period has allowed that vote, it is recorded and ends the recovery. */
+void rlog_recovery_voted(struct rlog *r, uint64_t last_term, uint64_t last_index);
 /* Returns true if this node is recovering and has had no contact with a leader for an
  * election timeout. */
 bool rlog_recovery_misses_leader(const struct rlog *r);

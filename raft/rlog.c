@@ -200,6 +200,7 @@ load_found(struct rlog *r)
         rlog_entries_load(&r->log, found->entries[i].term, (enum rlog_type)found->entries[i].type,
                           found->entries[i].is_sync, found->entries[i].size);
     r->stored = r->synced = r->log.last;
+    r->found_commit = found->commit < r->log.last ? found->commit : r->log.last;
     r->snapshot = found->snapshot;
     r->sync_at_ms = UINT64_MAX;
     if (r->snapshot.index == 0)

@@ -64,6 +64,9 @@ struct rlog_found_entry {
 struct rlog_found {
     uint64_t term;
     uint64_t vote;
+    /* An index that was committed before an earlier stop, or 0. It serves only to detect a leader
+     * that lacks committed entries (rule STOPPED in docs/internals/raft.md). */
+    uint64_t commit;
     struct rlog_snapshot_meta snapshot;
     /* The index of entries[0], or snapshot.index + 1 if there are no entries. */
     uint64_t first_index;
@@ -141,6 +144,8 @@ struct rlog_disk_ops {
      * across restarts that the node is recovering (rlog_options.is_crashed and
      * is_rejoining). This operation may be NULL. */
     void (*recovery_done)(void *ctx);
+    /* Reports a vote that only the end of the grace period has allowed. It may elect a leader that lacks committed entries. This operation may be NULL. */
+    void (*voted_after_grace)(void *ctx);
     /* Returns the disk's health, and is called frequently. If it is NULL, the disk
      * always counts as healthy. */
     void (*health)(void *ctx, struct rlog_disk_health *ret_health);

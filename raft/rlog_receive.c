@@ -322,6 +322,14 @@ feed_vote(struct rlog *r, uint64_t peer, struct raft_message *m)
     self->role = role;
 }
 
+/* A recovering candidate has judged its own candidacy, and may know more voters' logs than this node. */
+static bool
+is_recovering(struct rlog *r, uint64_t peer)
+{
+    const struct rlog_peer *p = rlog_peer_find(r, peer);
+    return p != NULL && p->has_position && p->position.is_recovering;
+}
+
 static enum status
 receive_vote(struct rlog *r, uint64_t peer, struct slice body)
 {
@@ -336,8 +344,13 @@ receive_vote(struct rlog *r, uint64_t peer, struct slice body)
     if (rlog_recovery_misses_leader(r))
         m.request_vote.disrupt_leader = true;
     feed_vote(r, peer, &m);
-    if (m.request_vote.pre_vote && !r->is_stopped)
+    if (r->is_stopped)
+        return ST_OK;
+    if (m.request_vote.pre_vote)
         rlog_fast_on_prevote(r, &m.request_vote);
+    else if (raft_voted_for(&r->raft) == peer &&
+             raft_current_term(&r->raft) == m.request_vote.term && !is_recovering(r, peer))
+        rlog_recovery_voted(r, m.request_vote.last_log_term, m.request_vote.last_log_index);
     return ST_OK;
 }
 

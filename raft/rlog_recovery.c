@@ -9,14 +9,14 @@
  * - It has learned the last position of every voter since its start. It may then vote
  *   for, or become, a candidate whose log is at least as recent as the best of them
  *   (GATE_RELAX).
- * - It has had no contact with a leader for grace_ms.
+ * - It has had no contact with a leader for grace_ms. It keeps recovering until it uses that
+ *   permission, so that the disk can record the one vote that may lose entries.
  *
  * A node whose log was quarantined has also lost synced entries, so only the first
  * condition applies to it (GATE_STRICT). A recovering node fsyncs all entries.
  *
  * A leader stays the leader while a peer recovers. It resets the peer's match index and
  * resumes replication from the position that the peer reports. */
-#include "base/minmax.h"
 #include "raft/internal.h"
 
 #include <assert.h>
@@ -108,14 +108,20 @@ best_of_all(struct rlog *r, uint64_t *ret_term, uint64_t *ret_index)
     return has_voters;
 }
 
-bool
-rlog_recovery_may_vote(struct rlog *r, uint64_t last_term, uint64_t last_index)
+static bool
+is_safe_vote(struct rlog *r, uint64_t last_term, uint64_t last_index)
 {
     uint64_t term;
     uint64_t index;
     if (!r->recovery.is_active)
         return true;
     return best_of_all(r, &term, &index) && is_at_least(last_term, last_index, term, index);
+}
+
+bool
+rlog_recovery_may_vote(struct rlog *r, uint64_t last_term, uint64_t last_index)
+{
+    return is_safe_vote(r, last_term, last_index) || r->now_ms >= r->recovery.deadline_ms;
 }
 
 /* The Raft library forgets a silent leader only when its timer fires, and the timer
@@ -169,6 +175,16 @@ finish_recovery(struct rlog *r)
     r->recovery.is_active = false;
     if (r->disk->ops->recovery_done != NULL)
         r->disk->ops->recovery_done(r->disk->ctx);
+}
+
+void
+rlog_recovery_voted(struct rlog *r, uint64_t last_term, uint64_t last_index)
+{
+    if (r->now_ms < r->recovery.deadline_ms || is_safe_vote(r, last_term, last_index))
+        return;
+    if (r->disk->ops->voted_after_grace != NULL)
+        r->disk->ops->voted_after_grace(r->disk->ctx);
+    finish_recovery(r);
 }
 
 void
@@ -234,7 +250,7 @@ rlog_recovery_deadline(const struct rlog *r)
 {
     if (!r->recovery.is_active)
         return standby_report_ms(r);
-    return min_u64(r->recovery.deadline_ms, r->recovery.reported_ms + r->options.heartbeat_ms);
+    return r->recovery.reported_ms + r->options.heartbeat_ms;
 }
 
 void
@@ -242,10 +258,6 @@ rlog_tick_recovery(struct rlog *r)
 {
     if (!r->recovery.is_active) {
         report_as_standby(r);
-        return;
-    }
-    if (r->now_ms >= r->recovery.deadline_ms) {
-        finish_recovery(r);
         return;
     }
     if (r->now_ms < r->recovery.reported_ms + r->options.heartbeat_ms)

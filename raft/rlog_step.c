@@ -29,10 +29,11 @@ store_term(struct rlog *r, const struct raft_update *u)
     enum status st = r->disk->ops->write_term(r->disk->ctx, raft_current_term(&r->raft),
                                               raft_voted_for(&r->raft));
     rlog_vote_stored(r);
-    if (st == ST_OK)
-        return true;
-    rlog_fatal(r, st, "term and vote could not be written");
-    return false;
+    if (st != ST_OK)
+        rlog_fatal(r, st, "term and vote could not be written");
+    else if (raft_voted_for(&r->raft) == r->options.id)
+        rlog_recovery_voted(r, rlog_term_of(r, r->stored), r->stored);
+    return st == ST_OK;
 }
 
 /* Stores the entries that the Raft library's update asks to append. They are either
@@ -43,9 +44,9 @@ store_update_entries(struct rlog *r, const struct raft_update *u, const struct r
 {
     uint64_t index = u->entries.index;
     /* Stop the log if the leader tries to replace committed entries. The Raft library
-     * can miss that, because its own commit index can decrease (rule G5 in
+     * can miss that, because its own commit index can decrease (rules G5 and STOPPED in
      * docs/internals/raft.md). */
-    if (index <= r->commit) {
+    if (index <= r->commit || index <= r->found_commit) {
         rlog_fatal(r, ST_CONFLICT, "the leader replaces entries that were committed here");
         return false;
     }

@@ -301,6 +301,14 @@ groups:
           description: Its requests are being rejected. holdfastctl key show shows the usage of an access key, and holdfastctl key set raises its quotas.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#a-quota-is-exceeded
 
+      - alert: HoldfastPossibleLoss
+        expr: sum(holdfast_problems{kind="possible-loss"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Confirmed messages may be lost
+          description: holdfastctl problems names the node, the event and the old files.
+          runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#confirmed-messages-may-be-lost
+
       - alert: HoldfastDefinitionsFailed
         expr: sum(holdfast_problems{kind="definitions-failed"}) > 0
         for: 1m

@@ -5,6 +5,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "base/now.h"
 
 #include <assert.h>
@@ -247,6 +248,8 @@ open_disk(struct disk *d, const struct disk_options *o, struct disk_error *e)
     if (st != ST_OK)
         return st;
     log_salvaged(d);
+    disk_list_losses(d);
+    d->rlog.found.commit = d->boot.commit;
     count_start(&d->boot, o->wall_ms);
     memset(d->boot.boot_id, 0, sizeof d->boot.boot_id);
     memcpy(d->boot.boot_id, o->boot_id, strlen(o->boot_id));
@@ -317,6 +320,12 @@ disk_close(struct disk *d, bool is_clean)
     }
     disk_free(d);
     return st;
+}
+
+void
+disk_set_commit(struct disk *d, uint64_t index)
+{
+    d->boot.commit = max_u64(d->boot.commit, index);
 }
 
 struct rlog_disk *
@@ -441,4 +450,5 @@ disk_get_status(struct disk *d, struct disk_status *ret_status)
     ret_status->reserve_bytes = atomic_load(&d->reserve_bytes);
     ret_status->capacity_bytes = d->capacity_bytes;
     ret_status->is_full = atomic_load(&d->is_full);
+    ret_status->lacks_inodes = atomic_load(&d->lacks_inodes);
 }

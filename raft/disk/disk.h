@@ -7,6 +7,7 @@
  *   snapshots/        INDEX-TERM.snap, in chunks
  *   reserve-N         space that is reserved for when the disk is full
  *   quarantine-DATE/  a corrupt log and its snapshots, retained for inspection
+ *   loss-DATE         the record of another event that may have lost confirmed changes
  *
  * man/holdfast-files.5 describes the formats. The core thread calls the operations and
  * assigns each record its location. The writer thread writes the log, and the sync
@@ -113,6 +114,10 @@ enum status disk_open(const struct disk_options *options,
  * ST_FULL if that fails. Otherwise it leaves the files as a killed process would. */
 enum status disk_close(struct disk *d, bool is_clean);
 
+/* Sets the commit index that a clean stop records, unless an earlier stop has recorded a higher
+ * one (rlog_found.commit). */
+void disk_set_commit(struct disk *d, uint64_t index);
+
 /* Returns the interface to pass to rlog_open(). It is valid until d is closed. */
 struct rlog_disk *disk_rlog(struct disk *d);
 /* Returns true if the node may have lost acknowledged entries, for example because the
@@ -157,6 +162,26 @@ enum status disk_quarantine(const struct disk_options *options,
                             const char *reason,
                             char ret_name[DISK_QUARANTINE_NAME_BYTES],
                             struct disk_error *ret_error) MUST_USE;
+
+/* The evidence that confirmed changes may be lost (raft/disk/losses.c). */
+struct disk_losses {
+    uint32_t count;
+    /* The remaining fields describe the newest event. */
+    int64_t at_secs;
+    bool is_quarantine;
+    /* The file or directory in the data directory, or "" if it could not be written. */
+    char name[DISK_QUARANTINE_NAME_BYTES];
+    char reason[640];
+};
+
+/* Durably records an event that may have lost confirmed changes. `reason` is one line without a
+ * final period. If the file cannot be written, the event is remembered only until disk_close(). */
+void disk_record_loss(struct disk *d, const char *reason);
+/* Returns the known evidence without a system call. The result is borrowed. */
+const struct disk_losses *disk_losses(const struct disk *d);
+/* Updates the result of disk_losses(), if an operator has deleted the newest evidence. */
+void disk_refresh_losses(struct disk *d);
+
 /* Passes the results of finished disk operations from the disk threads to the
  * replicated log `r`. Call it on the core thread, outside any rlog function. */
 void disk_deliver(struct disk *d, struct rlog *r, uint64_t now_ms);
@@ -172,6 +197,7 @@ struct disk_status {
     /* True if the disk is full or nearly full, so that writes are using the reserved
      * space (raft/disk/reserve.c) or will soon need it. */
     bool is_full;
+    bool lacks_inodes; /* True if the file system has no inodes left, or only a few. */
 };
 
 /* Copies the current disk statistics to ret_status. Core thread only. */

@@ -6,6 +6,7 @@ raft_disk_libraft_disk_a_SOURCES = \
 	raft/disk/file.c \
 	raft/disk/format.c raft/disk/format.h \
 	raft/disk/internal.h \
+	raft/disk/losses.c \
 	raft/disk/metadata.c \
 	raft/disk/plan.c \
 	raft/disk/prepare.c \

@@ -168,6 +168,7 @@ disk_boot_put(uint8_t out[BOOT_BYTES], const struct disk_boot *b)
     memcpy(out + 32, b->boot_id, strnlen(b->boot_id, DISK_BOOT_ID_MAX));
     put_u64(out + 160, b->started_ms);
     put_u32(out + 168, b->crashes);
+    put_u64(out + 176, b->commit);
     put_frame(out, BOOT_BYTES, boot_magic);
 }
 
@@ -184,6 +185,7 @@ disk_boot_get(const uint8_t in[BOOT_BYTES], struct disk_boot *b)
     memcpy(b->boot_id, in + 32, DISK_BOOT_ID_MAX);
     b->started_ms = get_u64(in + 160);
     b->crashes = get_u32(in + 168);
+    b->commit = get_u64(in + 176);
     return ST_OK;
 }
 

@@ -265,6 +265,8 @@ struct disk {
     uint64_t chunk_snapshot;
     uint64_t chunk_number;
 
+    struct disk_losses losses;
+
     struct disk_thread writer;
     struct disk_thread background;
     struct disk_thread syncer;
@@ -273,6 +275,7 @@ struct disk {
     _Atomic uint64_t waiting_bytes;
     _Atomic uint64_t snapshot_backlog;
     _Atomic bool is_full;
+    _Atomic bool lacks_inodes;
     /* True while a write of the writer thread waits for disk space. */
     _Atomic bool is_starved;
     struct io_watch busy[DISK_BUSY_COUNT];
@@ -449,6 +452,22 @@ enum status disk_finish_quarantine(struct disk *d,
                                    char ret_name[DISK_QUARANTINE_NAME_BYTES],
                                    struct disk_error *e) MUST_USE;
 
+/* Stores an unused name such as "PREFIX20261130T120000Z", with a suffix such as "-2" if necessary. */
+void disk_make_dated_name(const struct disk *d,
+                          const char *prefix,
+                          char ret_name[DISK_QUARANTINE_NAME_BYTES]);
+/* Parses a result of disk_make_dated_name() into seconds since 1970. Returns false for any other
+ * name. */
+bool disk_parse_dated_name(const char *name, const char *prefix, int64_t *ret_time);
+
+#define DISK_REASON_FILE_BYTES 1024
+#define DISK_REASON_LABEL      "\nreason: "
+
+/* Durably creates a text file in the directory to_fd with the line `title`, the date, the node id
+ * and the reason. Returns -1 with errno set on failure. */
+int disk_write_reason(
+    struct disk *d, int to_fd, const char *name, const char *title, const char *reason);
+
 /* Parses the name of a quarantine directory into seconds since 1970. Returns false for
  * any other name. */
 bool disk_quarantine_parse(const char *name, int64_t *ret_time);
@@ -468,6 +487,11 @@ disk_create_quarantine(struct disk *d, const char *reason, struct disk_error *e)
 enum status disk_name_quarantine(struct disk *d,
                                  char ret_name[DISK_QUARANTINE_NAME_BYTES],
                                  struct disk_error *e) MUST_USE;
+
+/* ---- losses.c ---- */
+
+/* Lists the data directory to update d->losses, which stays unchanged if that fails. */
+void disk_list_losses(struct disk *d);
 
 /* ---- scan.c ---- */
 

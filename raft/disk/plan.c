@@ -399,6 +399,15 @@ op_recovery_done(void *ctx)
         d->boot.is_crashed = true;
 }
 
+static void
+op_voted_after_grace(void *ctx)
+{
+    disk_record_loss(ctx, "after a crash of its machine, the node waited for recovery-grace-secs "
+                          "and then voted, although a voter that it could not reach may have had a "
+                          "newer log. This concerns only changes with durability 1 from just "
+                          "before the crash");
+}
+
 const struct rlog_disk_ops disk_ops = {
     .write_term = op_write_term,
     .append = op_append,
@@ -420,5 +429,6 @@ const struct rlog_disk_ops disk_ops = {
     .snapshot_release = op_snapshot_release,
     .found_done = op_found_done,
     .recovery_done = op_recovery_done,
+    .voted_after_grace = op_voted_after_grace,
     .health = disk_get_health,
 };

@@ -31,6 +31,8 @@
 #define SMALL_FILE_BYTES 4096 /* The maximum size of a copied file. */
 #define SUFFIX_MAX       99
 #define HOUR_SECS        3600
+#define PREFIX           "quarantine-"
+#define DATE_FORMAT      "%Y%m%dT%H%M%SZ"
 
 static const char *const moved[] = {"log", "snapshots"};
 static const char *const copied[] = {"boot", "meta-1", "meta-2"};
@@ -48,19 +50,23 @@ exists(int dir_fd, const char *name)
     return fstatat(dir_fd, name, &stat, AT_SYMLINK_NOFOLLOW) == 0;
 }
 
-/* A name has the form "quarantine-20261130T120000Z", with a suffix such as "-2" if that
- * name was in use. */
 bool
-disk_quarantine_parse(const char *name, int64_t *ret_time)
+disk_parse_dated_name(const char *name, const char *prefix, int64_t *ret_time)
 {
     struct tm tm = {0};
-    if (strncmp(name, "quarantine-", 11) != 0)
+    if (strncmp(name, prefix, strlen(prefix)) != 0)
         return false;
-    const char *end = strptime(name + 11, "%Y%m%dT%H%M%SZ", &tm);
+    const char *end = strptime(name + strlen(prefix), DATE_FORMAT, &tm);
     if (end == NULL || (*end != 0 && *end != '-'))
         return false;
     *ret_time = timegm(&tm);
     return true;
+}
+
+bool
+disk_quarantine_parse(const char *name, int64_t *ret_time)
+{
+    return disk_parse_dated_name(name, PREFIX, ret_time);
 }
 
 static struct tm
@@ -69,6 +75,18 @@ now_utc(void)
     struct tm tm;
     time_t now = time(NULL);
     return *gmtime_r(&now, &tm);
+}
+
+void
+disk_make_dated_name(const struct disk *d,
+                     const char *prefix,
+                     char ret_name[DISK_QUARANTINE_NAME_BYTES])
+{
+    struct tm tm = now_utc();
+    size_t size = (size_t)snprintf(ret_name, DISK_QUARANTINE_NAME_BYTES, "%s", prefix);
+    size += strftime(ret_name + size, DISK_QUARANTINE_NAME_BYTES - size, DATE_FORMAT, &tm);
+    for (unsigned i = 2; exists(d->dir_fd, ret_name) && i <= SUFFIX_MAX; i++)
+        snprintf(ret_name + size, DISK_QUARANTINE_NAME_BYTES - size, "-%u", i);
 }
 
 /* The number of quarantines in total and in the last hour, with the oldest and newest
@@ -138,21 +156,28 @@ copy_small(struct disk *d, int to_fd, const char *name)
         (void)disk_replace_file(&d->sys, to_fd, name, bytes, (size_t)size);
 }
 
+int
+disk_write_reason(
+    struct disk *d, int to_fd, const char *name, const char *title, const char *reason)
+{
+    char date[40];
+    char text[DISK_REASON_FILE_BYTES];
+    struct tm tm = now_utc();
+    strftime(date, sizeof date, "%Y-%m-%dT%H:%M:%SZ", &tm);
+    int size = snprintf(text, sizeof text,
+                        "%s\ndate: %s\nnode: %" PRIu64 "\nversion: %s" DISK_REASON_LABEL "%.640s\n",
+                        title, date, d->node_id, version_text(), reason);
+    return disk_replace_file(&d->sys, to_fd, name, text, (size_t)size);
+}
+
 /* Writes the reason for the quarantine to the directory to_fd, and copies the boot and
  * meta files there for operators. Failures such as a full disk are ignored, because the
  * reason is also logged. */
 static void
 write_reason(struct disk *d, int to_fd, const char *reason)
 {
-    char date[40];
-    char text[1024];
-    struct tm tm = now_utc();
-    strftime(date, sizeof date, "%Y-%m-%dT%H:%M:%SZ", &tm);
-    int size = snprintf(text, sizeof text,
-                        "This log was quarantined, and the node continued without it.\n"
-                        "date: %s\nnode: %" PRIu64 "\nversion: %s\nreason: %.640s\n",
-                        date, d->node_id, version_text(), reason);
-    (void)disk_replace_file(&d->sys, to_fd, "reason", text, (size_t)size);
+    (void)disk_write_reason(d, to_fd, "reason",
+                            "This log was quarantined, and the node continued without it.", reason);
     for (size_t i = 0; i < sizeof copied / sizeof copied[0]; i++)
         copy_small(d, to_fd, copied[i]);
 }
@@ -163,15 +188,11 @@ disk_name_quarantine(struct disk *d,
                      struct disk_error *e)
 {
     char name[DISK_QUARANTINE_NAME_BYTES];
-    struct tm tm = now_utc();
-    strftime(name, sizeof name, "quarantine-%Y%m%dT%H%M%SZ", &tm);
-    size_t size = strlen(name);
-    for (unsigned i = 2; exists(d->dir_fd, name) && i <= SUFFIX_MAX; i++)
-        snprintf(name + size, sizeof name - size, "-%u", i);
+    disk_make_dated_name(d, PREFIX, name);
     if (d->sys.renameat(d->dir_fd, "quarantine", d->dir_fd, name) != 0 ||
         d->sys.fsync(d->dir_fd) != 0)
         return fail(d, e, "renaming");
-    memcpy(ret_name, name, sizeof name);
+    memcpy(ret_name, name, strlen(name) + 1);
     return ST_OK;
 }
 

@@ -27,6 +27,8 @@
 #define SEGMENT_MIN_BYTES     (1u << 20)
 /* At least this many segments must fit in the file system. */
 #define SEGMENTS_PER_DISK_MIN 8
+/* A node that has run out of inodes keeps freeing a few, such as those of temporary files. */
+#define INODES_MIN            16
 #define RESERVE_FILES_MAX     4
 #define RESERVE_FILES_MIN     1 /* The number of reserve files on a small file system. */
 
@@ -36,13 +38,16 @@ name_of(uint32_t i, char out[DISK_NAME_MAX])
     snprintf(out, DISK_NAME_MAX, "reserve-%u", i + 1);
 }
 
-/* Returns the free disk space in bytes, or UINT64_MAX if it is unknown. */
+/* Returns the free disk space in bytes, or UINT64_MAX if it is unknown. Also updates
+ * d->lacks_inodes. */
 static uint64_t
-free_bytes(const struct disk *d)
+free_bytes(struct disk *d)
 {
     struct statvfs s;
     if (d->sys.fstatvfs(d->dir_fd, &s) != 0)
         return UINT64_MAX;
+    /* A file system without a fixed number of inodes reports a total of 0. */
+    atomic_store(&d->lacks_inodes, s.f_files != 0 && s.f_favail < INODES_MIN);
     return (uint64_t)(geteuid() == 0 ? s.f_bfree : s.f_bavail) * s.f_frsize;
 }
 

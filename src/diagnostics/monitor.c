@@ -144,6 +144,9 @@ monitor_cluster(struct monitor *v, const struct cluster_sample *sample, uint64_t
                 problems[i] = v->node_problems[old];
         problems_check_node(&problems[i], &sample->nodes[i], now_ms,
                             sample_wall_ms(sample, now_ms));
+        /* The other nodes are right to reject a removed node. */
+        if (sample->is_removed && sample->nodes[i].id != sample->node)
+            problems[i] = (struct problems){.worst = SEVERITY_NONE};
     }
     memcpy(v->node_problems, problems, sizeof problems);
     if (sample->is_serving != v->cluster.is_serving)

@@ -56,6 +56,13 @@ no_leader(struct problem_text *s, const struct problem_subject *of)
         bytes_put_text(&s->next, "Follow 'Lost disk' in holdfast-cluster(7).");
         return;
     }
+    if (c->is_removed) {
+        bytes_put_text(&s->cause, "It was removed from the cluster, which continues without it.");
+        bytes_put_text(&s->next,
+                       "Stop this node, and use the other nodes. To add it again, move its data "
+                       "directory away and follow ADDING A NODE in holdfast-cluster(7).");
+        return;
+    }
     const uint64_t *h = waiting_health(c);
     if (h != NULL) {
         bytes_put_text(&s->next, explain_wait(h[HEALTH_WAIT], h[HEALTH_WAIT_PEER], &s->cause));
@@ -149,20 +156,104 @@ backup_overdue(struct problem_text *s, const struct problem_subject *of)
                    "backups on purpose, run 'holdfastctl backup expect off'.");
 }
 
+/* Appends why the observing node has no link to the node, and what the operator should do. */
+static void
+explain_link(struct problem_text *s, const struct problem_subject *of)
+{
+    static const struct {
+        const char *cause;
+        const char *next;
+    } faults[LINK_FAULT_KINDS] = {
+        [LINK_FAULT_NAME] = {"the name does not resolve",
+                             "Check that the node runs, because a stopped container or pod has no "
+                             "name. Otherwise repair DNS or /etc/hosts."},
+        [LINK_FAULT_REFUSED] =
+            {"nothing listens there",
+             "Start the node. If it runs, check its cluster-listen and its firewall."},
+        [LINK_FAULT_NETWORK] =
+            {"it does not answer",
+             "Check the node's machine, its address, the network and the firewalls."},
+        [LINK_FAULT_TLS] =
+            {"a certificate is rejected, or TLS fails",
+             "Check both nodes' clocks, cluster-cert and cluster-ca, and that the address "
+             "does not lead to another cluster. 'holdfastctl setup renew' replaces expired "
+             "certificates."},
+        [LINK_FAULT_OTHER_NODE] =
+            {"another node or cluster answers there",
+             "Give the node its address back, or record its new one with "
+             "'holdfastctl cluster add ID HOST:PORT'. All members need the same "
+             "cluster-token."},
+        [LINK_FAULT_HELLO] = {"the nodes reject each other",
+                              "Remove that cause. The event cluster.refused in the nodes' logs has "
+                              "the details."},
+    };
+    const struct node_sample *n = of->node;
+    uint64_t self = of->cluster->node;
+    if (n->fault.kind != LINK_FAULT_NONE) {
+        bytes_printf(&s->cause, "Node %" PRIu64 " cannot connect to %s, because %s (%s).", self,
+                     n->address, faults[n->fault.kind].cause, n->fault.text);
+        bytes_put_text(&s->next, faults[n->fault.kind].next);
+    } else {
+        bytes_printf(&s->cause,
+                     n->is_silent ? "It sends nothing to node %" PRIu64
+                                    ", so it hangs or the network drops its packets."
+                                  : "It has no direct link with node %" PRIu64
+                                    ", whose attempts have not failed yet.",
+                     self);
+        bytes_put_text(&s->next,
+                       "Check the node's machine, and look for peer.unreachable in its log.");
+    }
+    if (n->is_relayed)
+        bytes_put_text(&s->cause, " Another member relays its traffic.");
+}
+
 static void
 node_down(struct problem_text *s, const struct problem_subject *of)
 {
     const struct cluster_sample *c = of->cluster;
     bytes_printf(&s->text, "The node is unreachable, which leaves %u of %s.", c->voters_connected,
                  phrase_counted(c->voters, "voting node").text);
-    bytes_printf(&s->cause, "It is stopped or cannot connect to node %" PRIu64 ".", c->node);
-    bytes_put_text(&s->next, "Start the node or check its network.");
+    explain_link(s, of);
     /* In these cases, the advice of no_leader() applies instead. */
     if (waiting_health(c) != NULL || c->voters_connected < majority(c))
         return;
     if (c->voters_connected == majority(c))
         bytes_put_text(&s->cause, " The cluster will lose its quorum if another voter fails.");
     bytes_put_text(&s->next, " If it is permanently lost, replace it.");
+}
+
+static void
+possible_loss(struct problem_text *s, const struct problem_subject *of)
+{
+    const uint64_t *h = of->node->health;
+    const struct loss_sample *loss = &of->node->loss;
+    bool is_quarantine = h[HEALTH_LOSS_IS_QUARANTINE] != 0;
+    bytes_put_text(&s->text,
+                   "Confirmed messages may be missing, and acknowledged ones may return.");
+    if (h[HEALTH_LOSSES] > 1)
+        bytes_printf(&s->text, " This is the latest of %" PRIu64 " such events on the node.",
+                     h[HEALTH_LOSSES]);
+    bytes_printf(&s->cause, "%s: %s.",
+                 is_quarantine ? "The node has put its log in quarantine" : "The reason is",
+                 loss->reason);
+    bytes_put_text(&s->next,
+                   "Check the work from before this problem began, and let the publishers "
+                   "send again if anything is missing. ");
+    if (is_quarantine)
+        bytes_printf(&s->next,
+                     "The old files are in %s. Keep them until the node has caught up. The problem "
+                     "ends when you delete that "
+                     "directory or move it elsewhere.",
+                     loss->path);
+    else if (loss->path[0] != '\0')
+        bytes_printf(
+            &s->next,
+            "Only a node that was absent can have the old files, so keep a copy of its data "
+            "directory. The problem ends when you delete the file %s.",
+            loss->path);
+    else
+        bytes_put_text(&s->next, "The node could not write a record of this event, so the problem "
+                                 "ends when it restarts.");
 }
 
 /* Appends why a node without data waits, and returns the advice to the operator. */
@@ -249,9 +340,24 @@ node_behind(struct problem_text *s, const struct problem_subject *of)
 }
 
 static void
+no_inodes(struct problem_text *s, const uint64_t *h)
+{
+    bytes_printf(&s->text, "The file system has run out of inodes, with %s free.",
+                 phrase_size(h[HEALTH_DISK_FREE_BYTES]).text);
+    bytes_put_text(&s->cause, "Each file needs an inode. Publishing stops if no quorum can "
+                              "create files.");
+    bytes_put_text(&s->next, "Find other programs' small files with 'du --inodes -x' and delete "
+                             "them, or enlarge the file system. 'df -i' shows the result.");
+}
+
+static void
 disk_full(struct problem_text *s, const struct problem_subject *of)
 {
     const uint64_t *h = of->node->health;
+    if (h[HEALTH_LACKS_INODES] != 0) {
+        no_inodes(s, h);
+        return;
+    }
     bytes_put_text(&s->text, "The disk is full");
     if (h[HEALTH_DISK_BYTES] != 0)
         bytes_printf(&s->text, ": %s free", phrase_size(h[HEALTH_DISK_FREE_BYTES]).text);
@@ -290,6 +396,10 @@ static void
 disk_low(struct problem_text *s, const struct problem_subject *of)
 {
     const uint64_t *h = of->node->health;
+    if (h[HEALTH_LACKS_INODES] != 0) {
+        no_inodes(s, h);
+        return;
+    }
     bytes_printf(&s->text, "Only %s of the disk's %s are free.",
                  phrase_size(h[HEALTH_DISK_FREE_BYTES]).text,
                  phrase_size(h[HEALTH_DISK_BYTES]).text);
@@ -380,17 +490,39 @@ memory(struct problem_text *s, const struct problem_subject *of)
 }
 
 static void
+refused_certificate(struct problem_text *s, const uint64_t *h)
+{
+    bytes_printf(&s->text,
+                 "The node has refused to reload %s, and keeps what it had loaded before.",
+                 h[HEALTH_CLUSTER_CERTIFICATE_REFUSED] == 0  ? "tls-cert"
+                 : h[HEALTH_CLIENT_CERTIFICATE_REFUSED] == 0 ? "cluster-cert"
+                                                             : "tls-cert and cluster-cert");
+    bytes_put_text(&s->cause, "A new certificate, key or CA file is unusable, so the node may also "
+                              "fail at its next start.");
+    bytes_put_text(&s->next, "Read the reason in the node's log event certificate.refused. Correct "
+                             "the files, and send SIGHUP to the node.");
+}
+
+static void
 certificate(struct problem_text *s, const struct problem_subject *of)
 {
     enum health which = problems_first_certificate(of->node);
     bool is_client = which == HEALTH_CLIENT_CERTIFICATE_MS;
     uint64_t end_ms = of->node->health[which];
     uint64_t wall_ms = sample_wall_ms(of->cluster, of->now_ms);
-    bytes_printf(&s->text, "The certificate in %s ", is_client ? "tls-cert" : "cluster-cert");
+    bool is_refused = problems_has_refused_certificate(of->node);
+    if (is_refused)
+        refused_certificate(s, of->node->health);
+    if (is_refused && !problems_certificate_expires(of->node, wall_ms))
+        return;
+    bytes_printf(&s->text, "%sThe certificate in %s ", is_refused ? " " : "",
+                 is_client ? "tls-cert" : "cluster-cert");
     if (end_ms > wall_ms)
         bytes_printf(&s->text, "expires in %s.", phrase_duration(end_ms - wall_ms).text);
     else
         bytes_printf(&s->text, "expired %s ago.", phrase_duration(wall_ms - end_ms).text);
+    if (is_refused)
+        return;
     bytes_printf(&s->cause, "%s cannot connect to a node whose certificate has expired.",
                  is_client ? "Clients" : "Other nodes");
     bytes_put_text(&s->next,
@@ -489,6 +621,7 @@ problem_text_init(struct problem_text *s, enum problem_kind kind, const struct p
         [PROBLEM_TWO_VOTERS] = two_voters,
         [PROBLEM_LOGINS] = logins_failing,
         [PROBLEM_NODE_DOWN] = node_down,
+        [PROBLEM_POSSIBLE_LOSS] = possible_loss,
         [PROBLEM_NODE_EMPTY] = node_empty,
         [PROBLEM_NODE_BEHIND] = node_behind,
         [PROBLEM_DISK_FULL] = disk_full,

@@ -114,6 +114,13 @@ problems_first_certificate(const struct node_sample *f)
                : HEALTH_CLUSTER_CERTIFICATE_MS;
 }
 
+bool
+problems_has_refused_certificate(const struct node_sample *f)
+{
+    return f->health[HEALTH_CLIENT_CERTIFICATE_REFUSED] != 0 ||
+           f->health[HEALTH_CLUSTER_CERTIFICATE_REFUSED] != 0;
+}
+
 uint32_t
 problems_count_expiring_keys(const struct state *s,
                              uint64_t wall_ms,
@@ -137,12 +144,19 @@ problems_count_expiring_keys(const struct state *s,
     return count;
 }
 
+bool
+problems_certificate_expires(const struct node_sample *f, uint64_t wall_ms)
+{
+    uint64_t end_ms = f->health[problems_first_certificate(f)];
+    return end_ms != 0 && end_ms < wall_ms + PROBLEM_CERTIFICATE_DAYS * DAY_MS;
+}
+
 static enum severity
 certificate_severity(const struct node_sample *f, uint64_t wall_ms)
 {
     uint64_t end_ms = f->health[problems_first_certificate(f)];
-    if (end_ms == 0 || end_ms >= wall_ms + PROBLEM_CERTIFICATE_DAYS * DAY_MS)
-        return SEVERITY_NONE;
+    if (!problems_certificate_expires(f, wall_ms))
+        return warn_if(problems_has_refused_certificate(f));
     return critical_if(end_ms < wall_ms + CERTIFICATE_CRITICAL_MS, SEVERITY_WARN);
 }
 
@@ -168,8 +182,13 @@ problems_check_node(struct problems *p,
 {
     const uint64_t *h = f->health;
     bool is_full = h[HEALTH_DISK_FULL] != 0;
-    bool is_low = h[HEALTH_DISK_FREE_BYTES] < h[HEALTH_DISK_BYTES] / 100 * DISK_LOW_PERCENT;
+    bool is_low = h[HEALTH_DISK_FREE_BYTES] < h[HEALTH_DISK_BYTES] / 100 * DISK_LOW_PERCENT ||
+                  h[HEALTH_LACKS_INODES] != 0;
     p->worst = SEVERITY_NONE;
+    /* The start is always that of the newest event, so that holdfastctl notify reports each one. */
+    p->severity[PROBLEM_POSSIBLE_LOSS] = SEVERITY_NONE;
+    set(p, PROBLEM_POSSIBLE_LOSS, critical_if(h[HEALTH_LOSSES] > 0, SEVERITY_NONE),
+        h[HEALTH_LOSS_MS]);
     set(p, PROBLEM_NODE_EMPTY, warn_if(h[HEALTH_WAIT] != NODE_WAIT_NONE), now_ms);
     set(p, PROBLEM_NODE_DOWN,
         f->is_connected ? SEVERITY_NONE : critical_if(f->is_voter, SEVERITY_WARN), now_ms);

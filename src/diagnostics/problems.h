@@ -24,6 +24,7 @@
     X(PROBLEM_BACKUP, "backup-overdue") \
     X(PROBLEM_TWO_VOTERS, "two-voters") \
     X(PROBLEM_NODE_DOWN, "node-down") \
+    X(PROBLEM_POSSIBLE_LOSS, "possible-loss") \
     X(PROBLEM_NODE_EMPTY, "node-empty") \
     X(PROBLEM_NODE_BEHIND, "node-behind") \
     X(PROBLEM_NODE_CRASHING, "node-crashing") \
@@ -133,6 +134,12 @@ uint64_t problems_count_failed_logins(const struct cluster_sample *f);
 
 /* Returns the index in f->health of the node's certificate that expires first. */
 enum health problems_first_certificate(const struct node_sample *f);
+
+/* Returns true if one of the node's certificates expires within PROBLEM_CERTIFICATE_DAYS. */
+bool problems_certificate_expires(const struct node_sample *f, uint64_t wall_ms);
+
+/* Returns true if the node's latest reload has refused one of its certificates. */
+bool problems_has_refused_certificate(const struct node_sample *f);
 
 /* Returns the static name of a problem kind, as used in JSON and metric labels. */
 const char *problem_kind_name(enum problem_kind kind);

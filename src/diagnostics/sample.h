@@ -3,6 +3,7 @@
 #ifndef HF_DIAGNOSTICS_SAMPLE_H
 #define HF_DIAGNOSTICS_SAMPLE_H
 
+#include "base/link_fault.h"
 #include "broker/broker.h"
 #include "broker/core/failures.h"
 
@@ -179,7 +180,20 @@ enum health {
     HEALTH_CLIENTS, /* The part of HEALTH_CONNECTIONS that is not on the admin port. */
     HEALTH_CHANNELS,
     HEALTH_PID,
+    HEALTH_LACKS_INODES, /* 1 if the file system has run out of inodes, otherwise 0. */
+    /* 1 if the latest reload has refused that certificate, otherwise 0. */
+    HEALTH_CLIENT_CERTIFICATE_REFUSED,
+    HEALTH_CLUSTER_CERTIFICATE_REFUSED,
+    HEALTH_LOSSES,  /* The number of recorded events that may have lost confirmed changes. */
+    HEALTH_LOSS_MS, /* The wall-clock time of the newest of them. */
+    HEALTH_LOSS_IS_QUARANTINE, /* 1 if it has quarantined a log, otherwise 0. */
     HEALTH_COUNT
+};
+
+/* The printable texts that describe the event at HEALTH_LOSS_MS. */
+struct loss_sample {
+    char path[320]; /* The file or directory that records it, or "" if there is none. */
+    char reason[640];
 };
 
 struct node_sample {
@@ -191,12 +205,17 @@ struct node_sample {
     uint64_t lag_entries; /* Only the leader knows lag_entries and lag_ms. */
     uint64_t lag_ms;
     uint64_t health[HEALTH_COUNT]; /* All zero if the node has not reported. */
+    struct loss_sample loss;
+    struct link_fault fault; /* Why the observing node has no direct link to it. */
+    bool is_relayed;
+    bool is_silent; /* True if the link is open, but carries nothing. */
 };
 
 /* One node's view of the cluster. */
 struct cluster_sample {
     uint64_t node;       /* The id of the observing node. */
     bool is_serving;     /* True if the observing node is serving as the leader. */
+    bool is_removed;     /* True if the observing node is no longer a member. */
     bool has_disk_space; /* True if a quorum has free disk space. */
     /* Cluster time minus the wall clock time on a majority of the nodes. */
     int64_t time_skew_ms;

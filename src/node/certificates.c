@@ -52,5 +52,7 @@ certificates_reload(struct node *n)
     log_event(LOG_INFO, "node.reloaded", "client_certificate=%s cluster_certificate=%s",
               log_quote(net == ST_OK ? "new" : "kept"),
               log_quote(cluster == ST_OK ? "new" : "kept"));
+    n->is_tls_cert_refused = net != ST_OK;
+    n->is_cluster_cert_refused = cluster != ST_OK;
     n->certificates_at_ms = 0;
 }

@@ -4,6 +4,7 @@
 #include "node/diagnostics.h"
 
 #include "auth/auth.h"
+#include "base/text/printable.h"
 #include "base/text/text.h"
 #include "broker/core/internal.h"
 #include "broker/core/work.h"
@@ -16,6 +17,8 @@
 #include "replica/clock.h"
 #include "replica/storage.h"
 
+#include <limits.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -65,6 +68,12 @@ static const char *const HEALTH_NAMES[HEALTH_COUNT] = {
     [HEALTH_CLIENTS] = "clients",
     [HEALTH_CHANNELS] = "channels",
     [HEALTH_PID] = "pid",
+    [HEALTH_LACKS_INODES] = "lacks_inodes",
+    [HEALTH_CLIENT_CERTIFICATE_REFUSED] = "client_certificate_refused",
+    [HEALTH_CLUSTER_CERTIFICATE_REFUSED] = "cluster_certificate_refused",
+    [HEALTH_LOSSES] = "losses",
+    [HEALTH_LOSS_MS] = "loss_ms",
+    [HEALTH_LOSS_IS_QUARANTINE] = "loss_is_quarantine",
 };
 
 static uint64_t
@@ -94,6 +103,39 @@ collect_process(struct node *n, uint64_t health[HEALTH_COUNT])
     health[HEALTH_PID] = (uint64_t)getpid();
 }
 
+/* Copies the characters that fit, and replaces each unsafe one with a question mark. */
+static void
+copy_printable(char *out, size_t out_bytes, struct slice text)
+{
+    size_t used = 0;
+    for (size_t at = 0, size; at < text.size; at += size) {
+        bool is_safe = printable_next(slice_of(text.data + at, text.size - at), &size);
+        if (used + size >= out_bytes)
+            break;
+        if (is_safe)
+            memcpy(out + used, text.data + at, size);
+        else
+            memset(out + used, '?', size);
+        used += size;
+    }
+    out[used] = '\0';
+}
+
+static void
+collect_losses(struct node *n, uint64_t health[HEALTH_COUNT], struct loss_sample *loss)
+{
+    char path[PATH_MAX] = "";
+    disk_refresh_losses(n->disk);
+    const struct disk_losses *l = disk_losses(n->disk);
+    health[HEALTH_LOSSES] = l->count;
+    health[HEALTH_LOSS_MS] = 1000 * (uint64_t)l->at_secs;
+    health[HEALTH_LOSS_IS_QUARANTINE] = l->is_quarantine;
+    if (l->name[0] != '\0')
+        (void)snprintf(path, sizeof path, "%s/%s", n->config->data_dir, l->name);
+    copy_printable(loss->path, sizeof loss->path, slice_from_text(path));
+    copy_printable(loss->reason, sizeof loss->reason, slice_from_text(l->reason));
+}
+
 static void
 collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
 {
@@ -109,6 +151,7 @@ collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
     health[HEALTH_DISK_FREE_BYTES] = is_known ? disk.free_bytes : 0;
     health[HEALTH_DISK_LOSS_BYTES] = is_known ? n->diagnostics.forecast.loss_bytes : 0;
     health[HEALTH_DISK_FULL] = rlog_is_full(rlog);
+    health[HEALTH_LACKS_INODES] = disk.lacks_inodes;
     health[HEALTH_DISK_SLOW] = rlog_slow_ms(rlog) != 0;
     health[HEALTH_SYNC_US] = latest_sync_us(&n->diagnostics, &disk.syncs);
     health[HEALTH_MEMORY_BYTES] = n->memory.limit_bytes;
@@ -118,6 +161,8 @@ collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
     collect_process(n, health);
     health[HEALTH_CLIENT_CERTIFICATE_MS] = 1000 * net_certificate_expires_secs(n->net);
     health[HEALTH_CLUSTER_CERTIFICATE_MS] = cluster_end_s > 0 ? 1000 * (uint64_t)cluster_end_s : 0;
+    health[HEALTH_CLIENT_CERTIFICATE_REFUSED] = n->is_tls_cert_refused;
+    health[HEALTH_CLUSTER_CERTIFICATE_REFUSED] = n->is_cluster_cert_refused;
     health[HEALTH_SEGMENTS_MISSING] = archive->missing;
     health[HEALTH_SEGMENTS_LOST] = archive->lost;
     health[HEALTH_BACKLOG_MISSING] = storage_status(n->replica, STORE_BACKLOG)->report.missing;
@@ -146,12 +191,16 @@ void
 diagnostics_write_health(struct node *n, struct bytes *out)
 {
     uint64_t health[HEALTH_COUNT];
+    struct loss_sample loss;
     struct json_writer w;
     collect_health(n, health);
+    collect_losses(n, health, &loss);
     json_write_begin(&w, out);
     json_object_begin(&w, NULL);
     for (enum health i = 0; i < HEALTH_COUNT; i++)
         json_put_u64(&w, HEALTH_NAMES[i], health[i]);
+    json_put_string(&w, "loss_path", loss.path);
+    json_put_string(&w, "loss_reason", loss.reason);
     json_object_end(&w);
 }
 
@@ -171,6 +220,16 @@ find_reported(struct diagnostics *r, uint64_t node)
     return oldest;
 }
 
+static void
+read_text(const struct json_object *o, const char *key, char *out, size_t out_bytes)
+{
+    const struct json_member *m = json_find(o, key);
+    struct bytes plain = {0};
+    if (m != NULL && m->type == JSON_STRING)
+        copy_printable(out, out_bytes, json_unescape_loosely(m->value, &plain));
+    bytes_fini(&plain);
+}
+
 void
 diagnostics_read_health(struct node *n, uint64_t peer, struct slice json)
 {
@@ -184,6 +243,10 @@ diagnostics_read_health(struct node *n, uint64_t peer, struct slice json)
         int64_t value = 0;
         if (m != NULL && json_plain_integer(m->value, &value) == ST_OK && value > 0)
             reported->health[i] = (uint64_t)value;
+    }
+    if (is_valid) {
+        read_text(&o, "loss_path", reported->loss.path, sizeof reported->loss.path);
+        read_text(&o, "loss_reason", reported->loss.reason, sizeof reported->loss.reason);
     }
     json_object_fini(&o);
 }
@@ -221,12 +284,18 @@ sample_peer(struct node *n,
     f->is_connected = p < log->peers + log->peer_count && p->is_connected;
     /* While this node's log is empty, the Raft status lists no peers, so check the peer link
      * directly. A relayed peer counts as unreachable, because it is lost if its relay fails. */
-    if (cluster_peer(n->cluster, f->id, &link) == ST_OK &&
-        (log->last_index == 0 || link.is_relayed || link.is_silent))
-        f->is_connected = link.is_connected && !link.is_relayed && !link.is_silent;
+    if (cluster_peer(n->cluster, f->id, &link) == ST_OK) {
+        if (log->last_index == 0 || link.is_relayed || link.is_silent)
+            f->is_connected = link.is_connected && !link.is_relayed && !link.is_silent;
+        f->fault = link.fault;
+        f->is_relayed = link.is_relayed;
+        f->is_silent = link.is_silent;
+    }
     f->role = f->is_connected ? "unknown" : "unreachable";
-    if (f->is_connected && reported->node == f->id && now_ms < reported->at_ms + HEALTH_VALID_MS)
+    if (f->is_connected && reported->node == f->id && now_ms < reported->at_ms + HEALTH_VALID_MS) {
         memcpy(f->health, reported->health, sizeof f->health);
+        f->loss = reported->loss;
+    }
     if (!f->is_connected || !status->is_serving)
         return;
     f->role = f->is_voter ? "follower" : "learner";
@@ -244,6 +313,9 @@ scan_cluster(struct node *n, const struct replica_status *status, uint64_t now_m
     struct cluster_sample c = {
         .node = n->config->node_id,
         .is_serving = status->is_serving && !n->is_split,
+        /* A node that is still catching up can have an old member list without itself. */
+        .is_removed = strcmp(node_membership(n), "removed") == 0 &&
+                      (n->is_removed || !status->log.is_rejoining) && !status->is_serving,
         .has_disk_space = status->log.has_capacity,
         .time_skew_ms = status->cluster_skew_ms,
         .time_offset_ms = replica_state(n->replica)->time_offset.ms,
@@ -262,6 +334,7 @@ scan_cluster(struct node *n, const struct replica_status *status, uint64_t now_m
                       : status->log.role == RLOG_FOLLOWER ? "follower"
                                                           : "candidate";
             collect_health(n, f->health);
+            collect_losses(n, f->health, &f->loss);
         } else {
             sample_peer(n, status, now_ms, f);
         }

@@ -131,8 +131,10 @@ struct node {
     uint64_t load_check_bytes;
     uint64_t memory_trim_ms;     /* The earliest time for the next mem_trim(). */
     uint64_t certificates_at_ms; /* When to check certificate expiry next. */
-    uint64_t rejections_at_ms;   /* The earliest time to log rejected publishes again. */
-    uint64_t quotas_at_ms;       /* When to look for exceeded quotas next. */
+    bool is_tls_cert_refused;    /* The results of the latest reload. */
+    bool is_cluster_cert_refused;
+    uint64_t rejections_at_ms; /* The earliest time to log rejected publishes again. */
+    uint64_t quotas_at_ms;     /* When to look for exceeded quotas next. */
     /* The quota with the most rejections when the node last logged any. */
     struct quota_report {
         uint64_t at_ms;  /* The time of that report, or 0 if there was none. */
@@ -156,6 +158,7 @@ struct node {
     bool is_failed;     /* True after a fatal error. The process must exit with status 1. */
     bool was_disk_full; /* The disk state that was last logged. */
     bool was_disk_slow;
+    uint32_t logged_losses;  /* The value of disk_losses.count in the previous iteration. */
     uint64_t store_check_ms; /* The time of the next check for slow I/O in the stores. */
     bool has_memory_pressure;
 

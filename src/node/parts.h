@@ -14,8 +14,8 @@ bool node_create_admin_key(struct node *n, const char *text);
  * had an access key. Call it in every iteration, before the replica submits its
  * records. */
 void node_create_initial_key(struct node *n);
-/* Logs when the disk becomes full or slow, and when it recovers. Call it in every
- * iteration. */
+/* Logs when the disk becomes full or slow, when it recovers, and when it has evidence of a
+ * possible loss. Call it in every iteration. */
 void node_watch_disk(struct node *n);
 
 /* Returns the minimum log size in bytes that triggers a snapshot, or 0 for the default.

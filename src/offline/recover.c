@@ -126,6 +126,17 @@ advance(const struct data_options *o, struct recovery *r)
 }
 
 static void
+record_loss(struct disk *d, const struct recovery *r)
+{
+    char reason[sizeof disk_losses(d)->reason];
+    (void)snprintf(reason, sizeof reason,
+                   "'cluster recover' made this node the only member, with the log entries up to "
+                   "%llu. Later changes are only in the old data directories of the other nodes",
+                   (unsigned long long)r->last_index);
+    disk_record_loss(d, reason);
+}
+
+static void
 report_json(const struct recovery *r, uint64_t id, int code)
 {
     struct bytes out = {0};
@@ -176,6 +187,8 @@ recover(const struct data_options *o)
                                   "it has lost its data and is waiting to rejoin\n");
         else
             code = advance(o, &r);
+        if (r.is_written)
+            record_loss(d, &r);
         r.log->ops->found_done(r.log->ctx);
         st = disk_close(d, true);
         if (code == EXIT_DONE && st != ST_OK) {

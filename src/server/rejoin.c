@@ -8,6 +8,12 @@
 #include <stdio.h>
 #include <string.h>
 
+#define AFTER_CONFLICT                                                                             \
+    "The cluster has continued without those changes, as it does if machines are rolled back to "  \
+    "a snapshot"
+#define AFTER_CORRUPTION                                                                           \
+    "The other members normally have everything that this log had, but the disk may be faulty"
+
 static void
 log_outcome(const struct log_failure *t, const char *quarantine, const char *consequence)
 {
@@ -51,6 +57,7 @@ rejoin_try(const struct config *c, const struct log_failure *failure)
 {
     const struct rlog_members *members = &failure->error.members;
     char name[DISK_QUARANTINE_NAME_BYTES];
+    char reason[sizeof failure->error.text + sizeof AFTER_CONFLICT + sizeof AFTER_CORRUPTION];
     struct disk_error error;
     struct disk_options options = {.dir = c->data_dir, .node_id = c->node_id};
     if (members->count == 0)
@@ -61,7 +68,9 @@ rejoin_try(const struct config *c, const struct log_failure *failure)
         return ST_DENIED;
     }
     config_cluster_id(c, options.cluster_id);
-    enum status st = disk_quarantine(&options, failure->error.text, name, &error);
+    (void)snprintf(reason, sizeof reason, "%s. %s", failure->error.text,
+                   failure->status == ST_CONFLICT ? AFTER_CONFLICT : AFTER_CORRUPTION);
+    enum status st = disk_quarantine(&options, reason, name, &error);
     if (st == ST_OK) {
         log_outcome(failure, name,
                     "rejoining: the node will fetch all data from the other members");

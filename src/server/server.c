@@ -443,6 +443,11 @@ node_close(struct node *n)
         cluster_close(cluster, NULL, NULL);
     (void)uv_prepare_stop(&n->prepare);
     (void)uv_run(&n->loop, UV_RUN_NOWAIT);
+    if (n->replica != NULL) {
+        struct rlog_status log;
+        rlog_get_status(replica_rlog(n->replica), &log);
+        disk_set_commit(n->disk, log.commit_index);
+    }
     replica_close(n->replica);
     n->replica = NULL;
     /* Close the stores before the disk, while the data directory is still locked. */

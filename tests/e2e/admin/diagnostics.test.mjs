@@ -302,6 +302,7 @@ test("a new leader keeps the depth history but restarts the rates, and an isolat
   await until(() => problem("node-down", first.leader));
   await t.cluster.command("kill", String(first.leader));
   await until(() => problem("dead-letters", "jobs"));
+  assert.match((await problem("node-down", first.leader)).cause, /nothing listens there \(Connection refused\)/);
   assert.match((await problem("node-down", first.leader)).cause, /will lose its quorum if another voter fails/);
   const second = await ask("queue inspect jobs");
   assert.ok(second.measured_since_ms > first.measured_since_ms);

@@ -272,6 +272,8 @@ test("an invalid cluster certificate is logged with the reason, and the old one 
   const before = value(await scrape(node), "holdfast_certificate_not_after_seconds", { use: "cluster" });
   const [cert, key] = Object.keys(files);
   const name = node.id === 1 ? 2 : 1;
+  const isReported = () =>
+    cluster.ctl(node.id, "problems").problems.some(({ text }) => /refused to reload cluster-cert/.test(text));
   make("foreign", { section: `node${node.id}`, ca: "ca" });
   make("past", { section: `node${node.id}`, ca: "cluster-ca", days: 0 });
   for (const [bad, reason] of [
@@ -286,7 +288,9 @@ test("an invalid cluster certificate is logged with the reason, and the old one 
     assert.match(refused?.reason ?? JSON.stringify(lines), reason);
     assert.equal(lines.find((l) => l.event === "node.reloaded").cluster_certificate, "kept");
     assert.equal(value(await scrape(node), "holdfast_certificate_not_after_seconds", { use: "cluster" }), before);
+    assert.ok(isReported());
     await reload(node, files);
+    assert.ok(!isReported());
   }
   assert.ok(existsSync(cert));
   const c = await cluster.publisher();

@@ -415,6 +415,9 @@ test("a leader or follower can be removed through its own socket, and then repor
       assert.equal(refused.code, 7);
       assert.match(refused.err, /has been removed from the cluster: run the command on a member/);
       assert.match(ask("cluster", "members").out.note, /no longer a member/);
+      const [problem, ...more] = ask("problems").out.problems;
+      assert.match(problem.cause, /It was removed from the cluster/);
+      assert.deepEqual(more, []);
     }
     const last = [1, 2, 3].find((id) => id !== leader && id !== other);
     assert.deepEqual(

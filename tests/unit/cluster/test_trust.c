@@ -33,6 +33,18 @@ expect_refused(const char *reason)
     ck_assert_uint_eq(rig.nodes[1].ups[2] + rig.nodes[2].ups[1], 0);
 }
 
+/* Waits until node `from` blames that kind of fault for its link to `to`. */
+static void
+expect_fault(unsigned from, unsigned to, enum link_fault_kind kind)
+{
+    struct cluster_peer_info info = {0};
+    for (int i = 0; i < 1000 && info.fault.kind != kind; i++) {
+        rig_idle(&rig, 10);
+        ck_assert_int_eq(cluster_peer(rig.nodes[from].cluster, to, &info), ST_OK);
+    }
+    ck_assert_msg(info.fault.kind == kind, "%d: %s", info.fault.kind, info.fault.text);
+}
+
 static void
 issue(unsigned id, const struct test_cert *cert)
 {
@@ -51,6 +63,8 @@ START_TEST(another_ca_is_refused)
     rig_start(&rig, 1);
     ck_assert_int_eq(rig_start_with(&rig, &options), ST_OK);
     expect_refused("unable to get local issuer certificate");
+    expect_fault(1, 2, LINK_FAULT_TLS);
+    expect_fault(1, 3, LINK_FAULT_REFUSED);
 }
 END_TEST
 
@@ -78,6 +92,7 @@ START_TEST(a_wrong_node_at_the_dialled_address_is_refused)
     ck_assert_int_eq(rig_start_with(&rig, &options), ST_OK);
     rig_start(&rig, 3);
     expect_refused("the peer's certificate does not name the dialled node");
+    expect_fault(1, 2, LINK_FAULT_OTHER_NODE);
 }
 END_TEST
 
@@ -166,6 +181,7 @@ START_TEST(another_cluster_id_is_refused_and_logged_on_both_sides)
     ck_assert(rig_wait_for_log(&rig, "the peer refused this node: the cluster ids differ"));
     /* Each distinct log line appears at most once in ten seconds. */
     ck_assert_uint_eq(rig_count_logged(&rig, "refused hello of node 2"), 1);
+    expect_fault(1, 2, LINK_FAULT_OTHER_NODE);
 }
 END_TEST
 
@@ -177,6 +193,7 @@ START_TEST(a_non_member_is_refused_with_a_reason)
     ck_assert_int_eq(rig_start_with(&rig, &options), ST_OK);
     rig_start(&rig, 2);
     expect_refused("refused hello of node 2: not a member");
+    expect_fault(2, 1, LINK_FAULT_HELLO);
 }
 END_TEST
 

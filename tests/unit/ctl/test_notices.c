@@ -201,6 +201,17 @@ START_TEST(queues_that_fail_in_turn_are_limited_but_do_not_delay_a_node)
 }
 END_TEST
 
+#define LOSS(since) REPLY(CRITICAL("possible-loss", "\"node\":1,\"since_ms\":" #since))
+
+START_TEST(each_possible_loss_is_reported_once)
+{
+    ck_assert_uint_eq(run(LOSS(500), 600), 1);
+    ASSERT_SENT("CRITICAL Node 1: possible loss");
+    ck_assert_uint_eq(run(LOSS(600000), 600), 1);
+    ck_assert_uint_eq(run(LOSS(500), 600), 0); /* The operator has deleted the newer record. */
+}
+END_TEST
+
 START_TEST(a_message_sums_up_the_events_of_a_burst)
 {
     dead_letter(0);
@@ -367,6 +378,7 @@ notices_suite(void)
     tcase_add_test(c, a_problem_within_an_hour_without_mail_survives_a_restart);
     tcase_add_test(c, a_thousand_queues_that_keep_failing_give_one_summary_per_hour);
     tcase_add_test(c, queues_that_fail_in_turn_are_limited_but_do_not_delay_a_node);
+    tcase_add_test(c, each_possible_loss_is_reported_once);
     tcase_add_test(c, a_message_sums_up_the_events_of_a_burst);
     tcase_add_test(c, a_message_waits_for_a_burst_but_not_for_a_queue_that_keeps_failing);
     tcase_add_loop_test(c, an_outage_within_the_grace_period_is_reported_afterwards, 0, 4);

@@ -206,6 +206,18 @@ static const struct {
     {HEALTH([HEALTH_DISK_BYTES] = GIB, [HEALTH_DISK_FULL] = 1),
      "critical disk-full: The disk is full: 0 MiB free."},
     {HEALTH([HEALTH_DISK_FULL] = 1), "critical disk-full: The disk is full."},
+    {HEALTH(
+         [HEALTH_DISK_FULL] = 1, [HEALTH_LACKS_INODES] = 1, [HEALTH_DISK_FREE_BYTES] = 718 * MIB),
+     "critical disk-full: The file system has run out of inodes, with 718 MiB free."},
+    {HEALTH([HEALTH_LACKS_INODES] = 1, [HEALTH_DISK_FREE_BYTES] = 718 * MIB),
+     "warn disk-low: The file system has run out of inodes, with 718 MiB free."},
+    {HEALTH([HEALTH_LOSSES] = 2),
+     "critical possible-loss: Confirmed messages may be missing, and acknowledged ones may return. "
+     "This is the latest of 2 such events on the node."},
+    {HEALTH([HEALTH_CLIENT_CERTIFICATE_MS] = NOW + 9 * DAY,
+            [HEALTH_CLUSTER_CERTIFICATE_REFUSED] = 1),
+     "warn certificate: The node has refused to reload cluster-cert, and keeps what it had loaded "
+     "before. The certificate in tls-cert expires in 9 days."},
     {HEALTH([HEALTH_DISK_SLOW] = 1, [HEALTH_SYNC_US] = 310000),
      "warn disk-slow: The disk is slow: recent fsyncs took 310 ms on average."},
     {HEALTH([HEALTH_CLOCK_AHEAD_MS] = 2000), ""},

@@ -234,6 +234,13 @@ op_recovery_done(void *ctx)
     d->recoveries_done++;
 }
 
+static void
+op_voted_after_grace(void *ctx)
+{
+    struct memdisk *d = ctx;
+    d->votes_after_grace++;
+}
+
 static const struct rlog_disk_ops mem_ops = {
     .write_term = op_write_term,
     .append = op_append,
@@ -255,6 +262,7 @@ static const struct rlog_disk_ops mem_ops = {
     .snapshot_release = op_snapshot_release,
     .found_done = op_found_done,
     .recovery_done = op_recovery_done,
+    .voted_after_grace = op_voted_after_grace,
     .health = op_health,
 };
 
@@ -309,6 +317,7 @@ memdisk_open(struct memdisk *d)
     memset(f, 0, sizeof *f);
     f->term = d->term;
     f->vote = d->vote;
+    f->commit = d->commit;
     if (m != NULL)
         f->snapshot = m->meta;
     f->entries = mem_calloc(d->count + 1, sizeof *f->entries);

@@ -46,8 +46,10 @@ struct memdisk {
     bool fail_term;
     unsigned reads;
     unsigned trims;
+    uint64_t commit; /* See rlog_found.commit. */
     unsigned installs;
     unsigned recoveries_done;
+    unsigned votes_after_grace;
     struct rlog_disk_health health;
 };
 

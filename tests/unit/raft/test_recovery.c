@@ -257,15 +257,70 @@ START_TEST(the_grace_period_ends_recovery_if_there_is_no_leader)
     struct lone l;
     crashed_start(&l);
     rig_run(l.rig, 29000);
-    ck_assert(rig_status(l.n).is_recovering);
     /* A leader's message restarts the grace period. */
     lone_append(&l, 2, 4, 5, 2, 0, 0, 0);
     rig_run(l.rig, 29000);
-    ck_assert(rig_status(l.n).is_recovering);
-    rig_run(l.rig, 2000);
-    ck_assert(!rig_status(l.n).is_recovering);
-    rig_run(l.rig, 3000);
+    request_vote(&l, 9, 5, 2);
+    ck_assert(!granted(&l) && rig_status(l.n).role == RLOG_FOLLOWER);
+    rig_run(l.rig, 5000);
+    /* A pre-vote cannot lose anything. */
     ck_assert_int_eq(rig_status(l.n).role, RLOG_CANDIDATE);
+    ck_assert_uint_eq(l.n->disk.votes_after_grace + l.n->disk.recoveries_done, 0);
+    if (_i == 0)
+        request_vote(&l, 9, 5, 2);
+    else
+        (void)lone_lead(&l);
+    ck_assert(_i != 0 || granted(&l));
+    ck_assert(!rig_status(l.n).is_recovering);
+    ck_assert_uint_eq(l.n->disk.votes_after_grace, 1);
+    lone_end(&l);
+}
+END_TEST
+
+START_TEST(a_late_vote_for_a_recovering_candidate_is_left_to_that_candidate)
+{
+    struct lone l;
+    struct bytes body = {0};
+    crashed_start(&l);
+    rig_run(l.rig, 35000);
+    rlog_wire_put_position(
+        &body, &(struct rlog_position){.last_term = 2, .last_index = 6, .is_recovering = true});
+    ck_assert_int_eq(rig_inject(l.n, 2, RLOG_FRAME_POSITION, &body), ST_OK);
+    request_vote(&l, 9, 6, 2);
+    ck_assert(granted(&l));
+    ck_assert_uint_eq(l.n->disk.votes_after_grace, 0);
+    bytes_fini(&body);
+    lone_end(&l);
+}
+END_TEST
+
+/* The leader replaces entry 4. The node has stopped with the commit index 3 or 4. */
+START_TEST(entries_committed_before_a_stop_are_not_replaced)
+{
+    struct lone l;
+    crashed_start(&l);
+    rig_stop(l.rig, 1, false, false);
+    l.n->disk.commit = 3 + (uint64_t)_i;
+    ck_assert_int_eq(rig_start(l.rig, 1, false), ST_OK);
+    rlog_peer_up(l.n->r, 2, l.rig->now_ms);
+    lone_append(&l, 2, 7, 3, 2, 1, 0, 0);
+    ck_assert_int_eq(l.n->fatal, _i == 0 ? ST_OK : ST_CONFLICT);
+    ck_assert_uint_eq(rig_status(l.n).last_index, _i == 0 ? 4 : 5);
+    lone_end(&l);
+}
+END_TEST
+
+/* Node 3 has the candidate's last entry, or a later one. */
+START_TEST(a_late_vote_is_recorded_only_if_a_voter_may_have_a_newer_log)
+{
+    struct lone l;
+    crashed_start(&l);
+    rig_run(l.rig, 35000);
+    send_position(&l, 2, 6, 2);
+    send_position(&l, 3, 6 + (uint64_t)_i, 2);
+    request_vote(&l, 9, 6, 2);
+    ck_assert(granted(&l));
+    ck_assert_uint_eq(l.n->disk.votes_after_grace, (unsigned)_i);
     lone_end(&l);
 }
 END_TEST
@@ -399,7 +454,10 @@ suite_recovery(void)
     tcase_add_test(t, a_recovering_node_that_knows_all_positions_votes_for_the_best_log);
     tcase_add_test(t, a_silent_leader_does_not_keep_a_recovering_node_from_voting);
     tcase_add_test(t, a_full_power_failure_recovers_immediately_with_the_best_log);
-    tcase_add_test(t, the_grace_period_ends_recovery_if_there_is_no_leader);
+    tcase_add_loop_test(t, the_grace_period_ends_recovery_if_there_is_no_leader, 0, 2);
+    tcase_add_loop_test(t, entries_committed_before_a_stop_are_not_replaced, 0, 2);
+    tcase_add_test(t, a_late_vote_for_a_recovering_candidate_is_left_to_that_candidate);
+    tcase_add_loop_test(t, a_late_vote_is_recorded_only_if_a_voter_may_have_a_newer_log, 0, 2);
     tcase_add_test(t, a_follower_recovers_under_load_without_an_election);
     tcase_add_test(t, a_crashed_standby_votes_for_the_node_that_promoted_it);
     suite_add_tcase(s, t);

@@ -270,6 +270,11 @@ observe_present(struct notices *s,
     uint64_t since_ms = reply_u64(problem, "since_ms");
     if (n->start_wall_ms == 0)
         n->start_wall_ms = since_ms != 0 ? min_u64(since_ms, v->wall_ms) : v->wall_ms;
+    /* This problem lasts until somebody ends it, and each further event moves its start. */
+    if (slice_equal_text(reply_text(problem, "kind"), "possible-loss")) {
+        n->is_reported &= since_ms <= n->start_wall_ms;
+        n->start_wall_ms = max_u64(n->start_wall_ms, since_ms);
+    }
     if (n->poll + 1 == s->poll)
         n->present_ms += v->elapsed_ms;
     if (is_critical(problem) && !n->is_critical) /* A warning that becomes critical starts again. */
