@@ -178,17 +178,22 @@ struct rlog_recovery {
     uint64_t reported_term;
 };
 
+/* An election that starts without waiting for the election timeout, and lasts at most that long
+ * (rlog_elect.c). */
 struct rlog_fast_election {
-    /* The time at which the fast election expires, or 0 if none is in progress. A fast
-     * election starts without waiting for the election timeout (rlog_elect.c). */
-    uint64_t until_ms;
-    uint64_t next_ms;
+    bool is_active;
+    uint64_t began_ms;
+    uint64_t next_ms; /* The time of the next attempt. */
     uint32_t tries_left;
-    uint64_t term;   /* The term in which the fast election started. */
-    uint64_t leader; /* The leader whose process has ended, or 0. */
-    /* Until this time, the node leaves the election to a better candidate. */
-    uint64_t yield_until_ms;
-    uint64_t first_yield_ms; /* The first time that it did so since it heard a leader. */
+    uint64_t term;        /* The term in which the fast election started. */
+    uint64_t dead_leader; /* The leader whose process has ended, or 0. */
+};
+
+/* The time in which a candidate leaves the election to a better one. Hearing a leader resets it. */
+struct rlog_yield {
+    bool has_begun;
+    uint64_t began_ms;
+    uint64_t until_ms;
 };
 
 /* The timing of the real vote that follows a pre-vote. */
@@ -312,6 +317,7 @@ struct rlog {
     struct rlog_recovery recovery;
     struct rlog_bootstrap *bootstrap; /* NULL unless the node started blank. */
     struct rlog_fast_election fast;
+    struct rlog_yield yield;
     struct rlog_vote vote;
     struct rlog_detector detector;
     enum rlog_transfer transfer;
@@ -541,12 +547,20 @@ void rlog_tick_election(struct rlog *r);
 /* Returns the time at which rlog_tick_election() must next run. */
 uint64_t rlog_election_deadline(const struct rlog *r);
 
-/* Schedules a fast election, which does not wait for the election timeout
- * (rlog_elect.c). It starts after wait_ms and makes at most `tries` attempts. */
-void rlog_fast_start(struct rlog *r, uint64_t wait_ms, uint32_t tries);
+/* Compares two logs by the term and index of their last entries. Returns a positive number if the
+ * log a is more recent, a negative number if b is, and otherwise 0. */
+int rlog_compare_logs(uint64_t a_term, uint64_t a_index, uint64_t b_term, uint64_t b_index);
 
-/* Cancels the fast election. */
-void rlog_fast_stop(struct rlog *r);
+/* Starts a fast election (rlog_elect.c) because this follower suspects its leader, unless one is in
+ * progress. */
+void rlog_fast_on_suspicion(struct rlog *r);
+
+/* Ends the fast election and the timing of the vote, because this node has become the leader. */
+void rlog_election_won(struct rlog *r);
+
+/* Returns true if this candidate must ignore the pre-votes that it is granted, because it leaves the
+ * election to a better candidate. */
+bool rlog_is_yielding(const struct rlog *r);
 
 /* Cancels the fast election if an AppendEntries from peer shows that a leader is
  * alive. */

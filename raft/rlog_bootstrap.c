@@ -127,8 +127,7 @@ adopt_term(struct rlog *r, uint64_t term)
 static bool
 is_more_recent(const struct rlog_history *a, const struct rlog_history *b)
 {
-    return a->last_term != b->last_term ? a->last_term > b->last_term
-                                        : a->last_index > b->last_index;
+    return rlog_compare_logs(a->last_term, a->last_index, b->last_term, b->last_index) > 0;
 }
 
 static void

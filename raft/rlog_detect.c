@@ -155,8 +155,8 @@ static void
 suspect(struct rlog *r)
 {
     r->detector.check_ms = 0;
-    if (r->fast.until_ms == 0 && r->detector.term == raft_current_term(&r->raft))
-        rlog_fast_start(r, 0, 10);
+    if (r->detector.term == raft_current_term(&r->raft))
+        rlog_fast_on_suspicion(r);
 }
 
 /* Ends a series of probes after the leader has heard its quorum again. */

@@ -24,19 +24,75 @@
  * After this process or its virtual machine was suspended, its timer has expired
  * although the leader may be healthy. A follower therefore waits for another E. A
  * leader sends heartbeats and waits E/2 for the replies (rule LISTEN in
- * docs/internals/raft.md). */
+ * docs/internals/raft.md).
+ *
+ * The three enums below name the states of the node's campaign, of its fast election and of the
+ * library's timer. Each state is computed when it is needed, because the clock, the disk and the
+ * library can all change it without a call to this file. */
 #include "base/minmax.h"
 #include "raft/internal.h"
 
 #include <assert.h>
 #include <string.h>
 
+/* The first attempt of a fast election waits for a random time below this, unless the leader has
+ * been silent for the suspicion time. */
+#define START_SPREAD_MS 21
+/* Further attempts wait for the minimum plus a random time below the spread. */
 #define RETRY_MIN_MS    15
 #define RETRY_SPREAD_MS 26
+/* The number of attempts if the leader has probably failed. */
+#define TRIES_FAILOVER  10
+/* The number of attempts if this node knows no leader, although there may be one. */
+#define TRIES_NO_LEADER 3
+/* The number of attempts if another follower has begun the election. */
+#define TRIES_JOIN      1
 /* Frames from a dead leader can remain in socket buffers for this long. */
 #define LEFTOVER_MS     50
+/* A slow write of the vote lengthens an election by at most this many election timeouts. */
+#define SLOW_WRITE_MAX  2
 /* Late votes lengthen an election by at most this many election timeouts. */
 #define BACKOFF_MAX     8
+/* An election is lengthened only by more than one of this many parts of the election timeout. */
+#define EXTENSION_PARTS 4
+
+/*   NONE ──timeout──► PRE_VOTE ──majority──► VOTE ──refusal──► REFUSED
+ *                        ▲                    │                  │
+ *                        └───── timeout ──────┴─── or attempt ───┘
+ *
+ * A majority of real votes, a leader or a newer term ends the campaign. */
+enum campaign {
+    CAMPAIGN_NONE,     /* The node is a follower or the leader. */
+    CAMPAIGN_PRE_VOTE, /* The node asks whether it could win, and has not raised its term. */
+    CAMPAIGN_VOTE,     /* The node has raised its term, and no voter has refused it. */
+    CAMPAIGN_REFUSED,  /* A voter has refused the real vote, which may therefore be split. */
+};
+
+enum fast_state {
+    FAST_IDLE,    /* No fast election is in progress. */
+    FAST_OVER,    /* It has succeeded, expired or become unnecessary. */
+    FAST_WAITING, /* Its next attempt is not due yet. */
+    FAST_BLOCKED, /* The attempt is due, but must wait for this node's disk or those of the voters. */
+    FAST_DUE,
+};
+
+enum timer_state {
+    TIMER_RUNNING,
+    TIMER_LISTENING, /* The timer has expired, but the node has just resumed (rule LISTEN). */
+    TIMER_PAUSED,    /* The timer has expired, but has just fired (rule G8). */
+    TIMER_GATED,     /* The timer has expired, but the node may not campaign (rule GATE). */
+    TIMER_DUE,
+};
+
+int
+rlog_compare_logs(uint64_t a_term, uint64_t a_index, uint64_t b_term, uint64_t b_index)
+{
+    if (a_term != b_term)
+        return a_term < b_term ? -1 : 1;
+    return a_index < b_index ? -1 : a_index > b_index;
+}
+
+/* --- The campaign and the library's timer --- */
 
 static uint64_t
 raft_clock(const struct rlog *r)
@@ -53,10 +109,14 @@ timer_due(const struct rlog *r)
     return max_u64(due > r->clock_offset_ms ? due - r->clock_offset_ms : 0, r->vote.until_ms);
 }
 
-static bool
-is_in_real_vote(const struct rlog *r)
+static enum campaign
+campaign(const struct rlog *r)
 {
-    return r->raft.state == RAFT_CANDIDATE && !r->raft.candidate_state.in_pre_vote;
+    if (r->raft.state != RAFT_CANDIDATE)
+        return CAMPAIGN_NONE;
+    if (r->raft.candidate_state.in_pre_vote)
+        return CAMPAIGN_PRE_VOTE;
+    return r->vote.is_refused ? CAMPAIGN_REFUSED : CAMPAIGN_VOTE;
 }
 
 void
@@ -73,9 +133,10 @@ static void
 extend_vote(struct rlog *r)
 {
     uint64_t election_ms = r->options.election_ms;
-    uint64_t extra_ms = min_u64(r->now_ms - r->vote.began_ms, 2 * election_ms) + r->vote.backoff_ms;
+    uint64_t write_ms = min_u64(r->now_ms - r->vote.began_ms, SLOW_WRITE_MAX * election_ms);
+    uint64_t extra_ms = write_ms + r->vote.backoff_ms;
     r->vote.is_unmeasured = false;
-    if (extra_ms > election_ms / 4 && rlog_known_leader(r) == 0)
+    if (extra_ms > election_ms / EXTENSION_PARTS && rlog_known_leader(r) == 0)
         r->vote.until_ms =
             r->now_ms + election_ms + extra_ms + rlog_random(r, election_ms + extra_ms);
 }
@@ -118,27 +179,55 @@ fire_timeout(struct rlog *r)
 {
     struct raft_event event;
     memset(&event, 0, sizeof event);
+    assert(rlog_is_leader(r) || rlog_recovery_may_campaign(r)); /* Rule GATE. */
     event.type = RAFT_TIMEOUT;
     r->fired_ms = r->now_ms;
     rlog_step(r, &event, NULL);
 }
 
-void
-rlog_fast_start(struct rlog *r, uint64_t wait_ms, uint32_t tries)
+static enum timer_state
+timer_state(struct rlog *r)
 {
-    if (r->recovery.is_active && !rlog_recovery_may_campaign(r))
+    if (r->now_ms < timer_due(r))
+        return TIMER_RUNNING;
+    if (r->now_ms < r->listen_until_ms)
+        return TIMER_LISTENING;
+    /* On a node that takes no part in elections, the Raft library's deadline stays in the past
+     * (rule G8 in docs/internals/raft.md). */
+    if (r->fired_ms != 0 && r->now_ms < r->fired_ms + RLOG_TIMEOUT_PAUSE_MS)
+        return TIMER_PAUSED;
+    return rlog_is_leader(r) || rlog_recovery_may_campaign(r) ? TIMER_DUE : TIMER_GATED;
+}
+
+/* --- The fast election --- */
+
+/* Starts a fast election that makes at most `tries` attempts, the first of them after wait_ms. */
+static void
+fast_start(struct rlog *r, uint64_t wait_ms, uint32_t tries)
+{
+    if (!rlog_recovery_may_campaign(r))
         return;
-    r->fast.until_ms = r->now_ms + r->options.election_ms;
-    r->fast.next_ms = r->now_ms + wait_ms;
-    r->fast.tries_left = tries;
-    r->fast.leader = 0;
-    r->fast.term = raft_current_term(&r->raft);
+    r->fast = (struct rlog_fast_election){
+        .is_active = true,
+        .began_ms = r->now_ms,
+        .next_ms = r->now_ms + wait_ms,
+        .tries_left = tries,
+        .term = raft_current_term(&r->raft),
+    };
 }
 
 void
-rlog_fast_stop(struct rlog *r)
+rlog_fast_on_suspicion(struct rlog *r)
 {
-    r->fast.until_ms = 0;
+    if (!r->fast.is_active)
+        fast_start(r, 0, TRIES_FAILOVER);
+}
+
+void
+rlog_election_won(struct rlog *r)
+{
+    r->fast.is_active = false;
+    r->vote = (struct rlog_vote){0};
 }
 
 /* The last frames of a dead leader can arrive after its failure is known. Only a later
@@ -146,25 +235,23 @@ rlog_fast_stop(struct rlog *r)
 void
 rlog_fast_heard(struct rlog *r, uint64_t peer)
 {
-    r->vote.until_ms = r->vote.backoff_ms = r->fast.yield_until_ms = 0;
-    if (r->fast.until_ms == 0)
+    r->vote.until_ms = r->vote.backoff_ms = 0;
+    r->yield = (struct rlog_yield){0};
+    if (!r->fast.is_active)
         return;
-    uint64_t started_ms = r->fast.until_ms - r->options.election_ms;
-    if (peer != r->fast.leader || r->now_ms >= started_ms + LEFTOVER_MS)
-        rlog_fast_stop(r);
-    else if (r->fast.next_ms < r->now_ms + RLOG_TIMEOUT_PAUSE_MS)
-        r->fast.next_ms = r->now_ms + RLOG_TIMEOUT_PAUSE_MS;
+    if (peer == r->fast.dead_leader && r->now_ms < r->fast.began_ms + LEFTOVER_MS)
+        r->fast.next_ms = max_u64(r->fast.next_ms, r->now_ms + RLOG_TIMEOUT_PAUSE_MS);
+    else
+        r->fast.is_active = false;
 }
 
-/* Returns true if the sender has a more recent log, or an equal log and a lower id. */
+/* Returns true if a peer with this last entry should lead instead of this node. wins_tie is the
+ * result if the logs are equally recent. */
 static bool
-is_better_candidate(const struct rlog *r, const struct raft_request_vote *request)
+is_better_candidate(const struct rlog *r, uint64_t last_term, uint64_t last_index, bool wins_tie)
 {
-    if (request->last_log_term != rlog_last_term(r))
-        return request->last_log_term > rlog_last_term(r);
-    if (request->last_log_index != r->log.last)
-        return request->last_log_index > r->log.last;
-    return request->candidate_id < r->options.id;
+    int order = rlog_compare_logs(last_term, last_index, rlog_last_term(r), r->log.last);
+    return order != 0 ? order > 0 : wins_tie;
 }
 
 /* Leaves the election to a better candidate for one heartbeat interval. Followers suspect
@@ -173,46 +260,73 @@ is_better_candidate(const struct rlog *r, const struct raft_request_vote *reques
 static void
 yield(struct rlog *r)
 {
-    if (r->fast.yield_until_ms == 0)
-        r->fast.first_yield_ms = r->now_ms;
-    if (r->now_ms >= r->fast.first_yield_ms + r->options.election_ms)
+    if (!r->yield.has_begun)
+        r->yield = (struct rlog_yield){.has_begun = true, .began_ms = r->now_ms};
+    if (r->now_ms >= r->yield.began_ms + r->options.election_ms)
         return;
-    r->fast.yield_until_ms = r->now_ms + r->options.heartbeat_ms;
-    rlog_fast_start(r, r->options.heartbeat_ms + rlog_random(r, RETRY_SPREAD_MS), 10);
+    r->yield.until_ms = r->now_ms + r->options.heartbeat_ms;
+    fast_start(r, r->options.heartbeat_ms + rlog_random(r, RETRY_SPREAD_MS), TRIES_FAILOVER);
+}
+
+bool
+rlog_is_yielding(const struct rlog *r)
+{
+    return r->now_ms < r->yield.until_ms;
+}
+
+/* Returns true if this follower has been listening for its leader for E without hearing it. */
+static bool
+misses_leader(const struct rlog *r)
+{
+    return r->raft.state == RAFT_FOLLOWER && rlog_known_leader(r) != 0 &&
+           r->now_ms >= r->listen_until_ms &&
+           r->now_ms - r->leader_heard_ms >= r->options.election_ms;
 }
 
 void
 rlog_fast_on_prevote(struct rlog *r, const struct raft_request_vote *request)
 {
-    if (r->raft.state == RAFT_CANDIDATE && request->term > raft_current_term(&r->raft) &&
-        is_better_candidate(r, request))
+    if (campaign(r) != CAMPAIGN_NONE && request->term > raft_current_term(&r->raft) &&
+        is_better_candidate(r, request->last_log_term, request->last_log_index,
+                            request->candidate_id < r->options.id))
         yield(r);
-    if (r->raft.state != RAFT_FOLLOWER || rlog_known_leader(r) == 0 || r->fast.until_ms != 0 ||
-        r->now_ms < r->listen_until_ms)
+    else if (!r->fast.is_active && misses_leader(r))
+        fast_start(r, 0, TRIES_JOIN);
+}
+
+/* A vote that was granted in an earlier term shows that this node's elections are too short. */
+static void
+back_off(struct rlog *r)
+{
+    if (r->vote.backoff_ms >= BACKOFF_MAX * r->options.election_ms)
         return;
-    if (r->now_ms - r->leader_heard_ms >= r->options.election_ms)
-        rlog_fast_start(r, 0, 1);
+    r->vote.backoff_ms += r->options.election_ms;
+    extend_vote(r);
+}
+
+/* The vote may be split. The remaining voters get as long as the one that has refused took. */
+static void
+record_refusal(struct rlog *r)
+{
+    uint64_t took_ms = r->now_ms - r->vote.began_ms;
+    r->vote.is_refused = true;
+    r->fast.next_ms =
+        r->now_ms + took_ms + RETRY_MIN_MS + rlog_random(r, 2 * took_ms + RETRY_SPREAD_MS);
 }
 
 void
 rlog_fast_on_result(struct rlog *r, const struct raft_request_vote_result *result)
 {
-    if (r->raft.state != RAFT_CANDIDATE)
+    if (campaign(r) == CAMPAIGN_NONE)
         return;
     if (result->pre_vote) {
-        if (!result->vote_granted && r->fast.until_ms == 0)
-            rlog_fast_start(r, 2 * RETRY_MIN_MS + rlog_random(r, RETRY_SPREAD_MS), 3);
+        if (!result->vote_granted && !r->fast.is_active)
+            fast_start(r, 2 * RETRY_MIN_MS + rlog_random(r, RETRY_SPREAD_MS), TRIES_NO_LEADER);
     } else if (result->term < raft_current_term(&r->raft)) {
-        if (result->vote_granted && r->vote.backoff_ms < BACKOFF_MAX * r->options.election_ms) {
-            r->vote.backoff_ms += r->options.election_ms;
-            extend_vote(r);
-        }
+        if (result->vote_granted)
+            back_off(r);
     } else if (!result->vote_granted && !r->vote.is_refused) {
-        /* The vote may be split. The remaining voters get as long as this one took. */
-        uint64_t took_ms = r->now_ms - r->vote.began_ms;
-        r->vote.is_refused = true;
-        r->fast.next_ms =
-            r->now_ms + took_ms + RETRY_MIN_MS + rlog_random(r, 2 * took_ms + RETRY_SPREAD_MS);
+        record_refusal(r);
     }
 }
 
@@ -222,7 +336,7 @@ static bool
 is_leaderless(const struct rlog *r)
 {
     return !rlog_is_leader(r) && rlog_known_leader(r) == 0 &&
-           (r->leader_heard_ms == 0 || r->raft.state == RAFT_CANDIDATE ||
+           (r->leader_heard_ms == 0 || campaign(r) != CAMPAIGN_NONE ||
             raft_voted_for(&r->raft) == r->options.id);
 }
 
@@ -232,7 +346,6 @@ is_leaderless(const struct rlog *r)
 void
 rlog_fast_boot(struct rlog *r)
 {
-    uint64_t last_term = rlog_last_term(r);
     unsigned voters = 0;
     unsigned known = 0;
     bool is_voter = false;
@@ -252,77 +365,89 @@ rlog_fast_boot(struct rlog *r)
             continue;
         known++;
         const struct rlog_position *at = &p->position;
-        if (at->last_term > last_term ||
-            (at->last_term == last_term && at->last_index > r->log.last) ||
-            (at->last_term == last_term && at->last_index == r->log.last && s->id < r->options.id &&
-             !at->is_recovering))
+        if (is_better_candidate(r, at->last_term, at->last_index,
+                                s->id < r->options.id && !at->is_recovering))
             return;
     }
     if (!is_voter || known + 1 <= voters / 2)
         return;
     /* A running fast election keeps its pace, but may have used up its attempts without a majority. */
-    if (r->fast.until_ms == 0)
-        rlog_fast_start(r, rlog_random(r, 21), 3);
-    else if (r->fast.tries_left < 3)
-        r->fast.tries_left = 3;
+    if (!r->fast.is_active)
+        fast_start(r, rlog_random(r, START_SPREAD_MS), TRIES_NO_LEADER);
+    else if (r->fast.tries_left < TRIES_NO_LEADER)
+        r->fast.tries_left = TRIES_NO_LEADER;
 }
 
-/* Returns true if the fast election has succeeded, expired or become unnecessary. */
+/* Returns true if this node has voted in a new term for another candidate, which is about to win. */
 static bool
-fast_is_over(const struct rlog *r)
+has_voted_for_other(const struct rlog *r)
 {
-    if (r->fast.tries_left == 0 || r->now_ms >= r->fast.until_ms || rlog_is_leader(r))
-        return true;
-    /* This node has voted in a new term for another candidate, which is about to
-     * win. */
     uint64_t vote = raft_voted_for(&r->raft);
     return r->raft.state == RAFT_FOLLOWER && rlog_known_leader(r) == 0 && vote != 0 &&
            vote != r->options.id && raft_current_term(&r->raft) > r->fast.term;
 }
 
-static void
-tick_fast(struct rlog *r)
+static enum fast_state
+fast_state(struct rlog *r)
 {
-    if (r->fast.until_ms == 0)
-        return;
-    if (fast_is_over(r) || !rlog_recovery_may_campaign(r)) {
-        rlog_fast_stop(r);
-        return;
-    }
+    if (!r->fast.is_active)
+        return FAST_IDLE;
+    if (r->fast.tries_left == 0 || r->now_ms >= r->fast.began_ms + r->options.election_ms ||
+        rlog_is_leader(r) || has_voted_for_other(r) || !rlog_recovery_may_campaign(r))
+        return FAST_OVER;
     if (r->now_ms < r->fast.next_ms)
-        return;
-    /* Postpone this election attempt. While this node has entries that are not stored
-     * yet, the Raft library would only restart its timer and not campaign. A real vote
-     * that nobody has refused may be waiting for the voters' disks. */
-    if (r->is_installing || r->stored < r->log.last ||
-        (is_in_real_vote(r) && !r->vote.is_refused)) {
-        r->fast.next_ms = r->now_ms + RLOG_TIMEOUT_PAUSE_MS;
-        return;
-    }
+        return FAST_WAITING;
+    /* While this node has entries that are not stored yet, the Raft library would only restart its
+     * timer and not campaign. */
+    if (r->is_installing || r->stored < r->log.last || campaign(r) == CAMPAIGN_VOTE)
+        return FAST_BLOCKED;
+    return FAST_DUE;
+}
+
+/* Advances the Raft library's clock to the deadline of its timer, and fires the timer. */
+static void
+attempt(struct rlog *r)
+{
+    assert(r->fast.tries_left > 0);
     r->fast.tries_left--;
     r->fast.next_ms = r->now_ms + RETRY_MIN_MS + rlog_random(r, RETRY_SPREAD_MS);
-    uint64_t due = raft_timeout(&r->raft);
-    if (due > raft_clock(r))
-        r->clock_offset_ms += due - raft_clock(r);
+    r->clock_offset_ms += excess_u64(raft_timeout(&r->raft), raft_clock(r));
     fire_timeout(r);
 }
+
+/* --- Time and links --- */
 
 void
 rlog_tick_election(struct rlog *r)
 {
-    tick_fast(r);
-    if (r->is_stopped || r->now_ms < timer_due(r) || r->now_ms < r->listen_until_ms)
-        return;
-    /* Pause between timeouts, so that the timer does not fire continuously. On a node
-     * that takes no part in elections, the Raft library's deadline stays in the past
-     * (rule G8 in docs/internals/raft.md). */
-    if (r->fired_ms != 0 && r->now_ms < r->fired_ms + RLOG_TIMEOUT_PAUSE_MS)
-        return;
-    if (!rlog_is_leader(r) && !rlog_recovery_may_campaign(r)) {
-        r->fired_ms = r->now_ms; /* Check again after RLOG_TIMEOUT_PAUSE_MS. */
-        return;
+    switch (fast_state(r)) {
+    case FAST_IDLE:
+    case FAST_WAITING:
+        break;
+    case FAST_OVER:
+        r->fast.is_active = false;
+        break;
+    case FAST_BLOCKED:
+        r->fast.next_ms = r->now_ms + RLOG_TIMEOUT_PAUSE_MS;
+        break;
+    case FAST_DUE:
+        attempt(r);
+        break;
     }
-    fire_timeout(r);
+    if (r->is_stopped)
+        return;
+    switch (timer_state(r)) {
+    case TIMER_RUNNING:
+    case TIMER_LISTENING:
+    case TIMER_PAUSED:
+        break;
+    case TIMER_GATED:
+        r->fired_ms = r->now_ms; /* Check again after RLOG_TIMEOUT_PAUSE_MS. */
+        break;
+    case TIMER_DUE:
+        fire_timeout(r);
+        break;
+    }
 }
 
 uint64_t
@@ -331,7 +456,7 @@ rlog_election_deadline(const struct rlog *r)
     uint64_t at = max_u64(timer_due(r), r->listen_until_ms);
     if (at < r->fired_ms + RLOG_TIMEOUT_PAUSE_MS)
         at = r->fired_ms + RLOG_TIMEOUT_PAUSE_MS;
-    if (r->fast.until_ms != 0 && r->fast.next_ms < at)
+    if (r->fast.is_active && r->fast.next_ms < at)
         at = r->fast.next_ms;
     if (r->detector.check_ms != 0 && r->detector.check_ms < at)
         at = r->detector.check_ms;
@@ -371,8 +496,8 @@ rlog_peer_down(struct rlog *r, uint64_t peer, bool was_refused, uint64_t now_ms)
     p->must_rewind = true;
     /* The leader's process is gone, so there is no reason to wait for the timeout. */
     if (was_refused && r->raft.state == RAFT_FOLLOWER && rlog_known_leader(r) == peer) {
-        rlog_fast_start(r, rlog_random(r, 21), 10);
-        r->fast.leader = peer;
+        fast_start(r, rlog_random(r, START_SPREAD_MS), TRIES_FAILOVER);
+        r->fast.dead_leader = peer;
     }
     rlog_settle(r);
 }

@@ -373,8 +373,7 @@ receive_vote_result(struct rlog *r, uint64_t peer, struct slice body)
     if (m.request_vote_result.vote_granted &&
         m.request_vote_result.term > raft_current_term(&r->raft) + 1)
         return ST_INVALID;
-    if (m.request_vote_result.pre_vote && m.request_vote_result.vote_granted &&
-        r->now_ms < r->fast.yield_until_ms)
+    if (m.request_vote_result.pre_vote && m.request_vote_result.vote_granted && rlog_is_yielding(r))
         return ST_OK;
     feed(r, peer, &m, NULL);
     if (!r->is_stopped)

@@ -66,12 +66,6 @@ rlog_mark_empty(struct rlog *r, uint64_t restored_index)
     return true;
 }
 
-static bool
-is_at_least(uint64_t term, uint64_t index, uint64_t than_term, uint64_t than_index)
-{
-    return term > than_term || (term == than_term && index >= than_index);
-}
-
 /* Finds the last term and index of the most up-to-date log among this node and all
  * voters. A recovering node may vote for a candidate whose log is at least that recent
  * (rule GATE_RELAX in docs/internals/raft.md). Returns false if a voter has not
@@ -98,7 +92,7 @@ best_of_all(struct rlog *r, uint64_t *ret_term, uint64_t *ret_index)
         const struct rlog_peer *p = rlog_peer_find(r, s->id);
         if (p == NULL || !p->has_position)
             return false;
-        if (!is_at_least(term, index, p->position.last_term, p->position.last_index)) {
+        if (rlog_compare_logs(p->position.last_term, p->position.last_index, term, index) > 0) {
             term = p->position.last_term;
             index = p->position.last_index;
         }
@@ -115,7 +109,8 @@ is_safe_vote(struct rlog *r, uint64_t last_term, uint64_t last_index)
     uint64_t index;
     if (!r->recovery.is_active)
         return true;
-    return best_of_all(r, &term, &index) && is_at_least(last_term, last_index, term, index);
+    return best_of_all(r, &term, &index) &&
+           rlog_compare_logs(last_term, last_index, term, index) >= 0;
 }
 
 bool

@@ -73,10 +73,8 @@ change_state(struct rlog *r)
     r->transfer = RLOG_TRANSFER_NONE;
     rlog_offer_stop_all(r);
     rlog_reset_cursors(r);
-    if (rlog_is_leader(r)) {
-        rlog_fast_stop(r);
-        r->vote = (struct rlog_vote){0};
-    }
+    if (rlog_is_leader(r))
+        rlog_election_won(r);
 }
 
 static void
