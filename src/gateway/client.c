@@ -10,6 +10,7 @@
 #include "rpc/declaration.h"
 #include "rpc/transaction.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -54,6 +55,17 @@ client_new(struct gateway *g, uint64_t conn)
     list_push_back(&g->clients, &client->in_clients);
     g->status.clients++;
     return client;
+}
+
+/* The leader can end a client in any phase, and more than once. */
+static void
+set_phase(struct gateway_client *client, enum gateway_client_phase to)
+{
+    enum gateway_client_phase from = client->phase;
+    assert((from == GATEWAY_CLIENT_API && to == GATEWAY_CLIENT_LOGGING_IN) ||
+           (from == GATEWAY_CLIENT_LOGGING_IN && to == GATEWAY_CLIENT_OPEN) ||
+           to == GATEWAY_CLIENT_ENDED);
+    client->phase = to;
 }
 
 static void
@@ -227,7 +239,7 @@ gateway_handle(struct gateway *g, struct rpc_msg *rpc)
         return;
     }
     if (rpc->kind == RPC_LOGIN && client->phase == GATEWAY_CLIENT_API)
-        client->phase = GATEWAY_CLIENT_LOGGING_IN;
+        set_phase(client, GATEWAY_CLIENT_LOGGING_IN);
     if (rpc->kind == RPC_API_REQUEST)
         CONTAINER_OF(rpc, struct api_request, rpc)->poll_started_ms = g->now_ms;
     rpc->seq = ++g->last_number;
@@ -459,7 +471,7 @@ record_login(struct gateway_client *client,
              const struct request *replied)
 {
     struct reattach_state *s = &client->reattach_state;
-    client->phase = replied->reply.code == 0 ? GATEWAY_CLIENT_OPEN : GATEWAY_CLIENT_ENDED;
+    set_phase(client, replied->reply.code == 0 ? GATEWAY_CLIENT_OPEN : GATEWAY_CLIENT_ENDED);
     s->login_token = replied->login->login_token;
     s->role = login->role;
     s->type = login->type;
@@ -527,7 +539,7 @@ record_reply(struct gateway *g,
         explicit_bzero(pending->login->password, sizeof pending->login->password);
     }
     if (reply->after != AFTER_NOTHING)
-        client->phase = GATEWAY_CLIENT_ENDED;
+        set_phase(client, GATEWAY_CLIENT_ENDED);
 }
 
 /* Completes the request `pending` and passes its reply to the network thread. `replied`
@@ -576,7 +588,7 @@ record_push(struct gateway_client *client, const struct rpc_msg *rpc)
     } else if (rpc->kind == RPC_PUSH && ((const struct push *)complete)->event.size > 0) {
         s->last_event = ((const struct push *)complete)->event_number;
     } else if (rpc->kind == RPC_CLOSE) {
-        client->phase = GATEWAY_CLIENT_ENDED;
+        set_phase(client, GATEWAY_CLIENT_ENDED);
     }
 }
 

@@ -7,10 +7,11 @@
 #include "gateway/gateway.h"
 #include "rpc/reattach.h"
 
-/* The phases of a gateway client:
+/* The phases of a gateway client, which only set_phase() in client.c changes:
  *
- *   API ──login──► LOGGING_IN ──accepted──► OPEN ──closing reply or RPC_CLOSE──► ENDED
- *                      └──────────────────── rejected ─────────────────────────────┘ */
+ *   API ──login──► LOGGING_IN ──accepted──► OPEN
+ *    │                 │                     │
+ *    └─────────────────┴─────────────────────┴──rejected login, closing reply or RPC_CLOSE──► ENDED */
 enum gateway_client_phase {
     /* The client has no login, and sends only API requests (such as those of SQS) or
      * transactions. The gateway frees the client as soon as none of its requests is
