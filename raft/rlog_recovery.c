@@ -167,6 +167,8 @@ rlog_recovery_heard(struct rlog *r, uint64_t peer, uint64_t term)
 static void
 finish_recovery(struct rlog *r)
 {
+    /* Only catching up ends a strict recovery (rule GATE_STRICT in docs/internals/raft.md). */
+    assert(!r->recovery.is_strict || (r->recovery.target != 0 && r->synced >= r->recovery.target));
     r->recovery.is_active = false;
     if (r->disk->ops->recovery_done != NULL)
         r->disk->ops->recovery_done(r->disk->ctx);

@@ -221,6 +221,7 @@ disk_flags(const struct rlog *r)
 void
 rlog_send_result(struct rlog *r, uint64_t peer, uint64_t last_log_index)
 {
+    assert(last_log_index <= r->stored); /* Rule R2. */
     struct raft_append_entries_result m = {
         .version = 2,
         .term = raft_current_term(&r->raft),
@@ -243,6 +244,7 @@ send_append_result(struct rlog *r,
      * new term. */
     if (src->is_stale)
         m.rejected = m.last_log_index = 0;
+    assert(m.rejected != 0 || m.last_log_index <= r->stored); /* Rule R2. */
     bytes_clear(&r->header);
     rlog_wire_put_append_result(&r->header, &m, src->is_stale ? 0 : r->leader_timestamp_ms,
                                 disk_flags(r));

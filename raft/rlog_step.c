@@ -301,6 +301,23 @@ rlog_defer_apply(struct rlog *r)
     r->is_apply_deferred = true;
 }
 
+/* Asserts what the rules in docs/internals/raft.md guarantee between two calls of the log. */
+static void
+check_rules(const struct rlog *r)
+{
+    assert(r->applied <= r->commit);                  /* R7 */
+    assert(r->is_installing || !r->is_restoring);     /* R7 */
+    assert(!r->is_installing || !r->is_snapshotting); /* R8 */
+    if (!r->is_installing) {
+        assert(r->snapshot.index <= r->applied && r->snapshot.index <= r->stored); /* R8 */
+        assert(r->log.first <= r->snapshot.index + 1);                             /* R9 */
+    }
+    if (rlog_is_leader(r))
+        assert(rlog_last_term(r) == raft_current_term(&r->raft)); /* G2 */
+    else
+        assert(r->transfer == RLOG_TRANSFER_NONE); /* DRAIN */
+}
+
 void
 rlog_settle(struct rlog *r)
 {
@@ -321,6 +338,7 @@ rlog_settle(struct rlog *r)
     if (!r->is_stopped) {
         rlog_request_sync(r);
         rlog_check_positions(r);
+        check_rules(r);
     }
     r->is_settling = false;
 }

@@ -13,6 +13,8 @@ void
 rlog_store_entries(struct rlog *r, uint64_t index, const struct rlog_entry *entries, uint32_t count)
 {
     assert(count > 0 && index <= r->log.last + 1 && !r->is_installing);
+    /* A leader never replaces its own entries (rule R5 in docs/internals/raft.md). */
+    assert(!rlog_is_leader(r) || index == r->log.last + 1);
     /* Discard a snapshot whose installation is postponed (hold_cb). The caller chose
      * the data to sync before the installation by looking at the log, which did not
      * have these entries yet (rule KEEP_COPY in docs/internals/raft.md). Also discard a

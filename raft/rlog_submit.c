@@ -22,6 +22,7 @@ submit(struct rlog *r, struct rlog_entry *e)
     struct raft_event event;
     memset(&entry, 0, sizeof entry);
     memset(&event, 0, sizeof event);
+    assert(r->transfer == RLOG_TRANSFER_NONE); /* Rule DRAIN. */
     e->index = r->log.last + 1;
     e->term = raft_current_term(&r->raft);
     entry.term = e->term;

@@ -13,3 +13,9 @@ mutant_breaks(enum broken what)
 {
     return broken == what;
 }
+
+bool
+mutant_is_active(void)
+{
+    return broken != BROKEN_NOTHING;
+}

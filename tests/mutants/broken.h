@@ -286,4 +286,6 @@ void mutant_choose(enum broken what);
 /* Returns true if this mutant is active. */
 bool mutant_breaks(enum broken what);
 
+bool mutant_is_active(void);
+
 #endif
