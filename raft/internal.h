@@ -363,8 +363,8 @@ struct rlog_source {
     /* The entries of raft_entries as struct rlog_entry, with the blobs that contain
      * their payloads. */
     const struct rlog_entry *entries;
-    /* True if the event is a message from an older term than this node's (rule G1 in
-     * docs/internals/raft.md). */
+    /* True if the event is a message from an older term than this node's, or completes one. The reply
+     * then acknowledges nothing (rules G1 and SNAPSHOT_ACK in docs/internals/raft.md). */
     bool is_stale;
     bool is_submit;
     /* True if the event is a message that this node made up on the leader's behalf (see

@@ -458,7 +458,12 @@ restored(struct rlog *r, enum status st)
     event.persisted_snapshot.metadata.configuration = r->install_configuration;
     event.persisted_snapshot.last = true;
     r->is_installing = false;
-    rlog_step(r, &event, NULL);
+    /* The Raft library acknowledges the snapshot to the current leader. If that leader is from a
+     * later term than the sender, it may have other entries at these indexes (rule SNAPSHOT_ACK in
+     * docs/internals/raft.md). */
+    assert(r->incoming.term <= raft_current_term(&r->raft));
+    struct rlog_source src = {.is_stale = r->incoming.term < raft_current_term(&r->raft)};
+    rlog_step(r, &event, &src);
 }
 
 static void

@@ -96,6 +96,61 @@ START_TEST(a_slow_restore_applies_nothing_and_causes_no_election)
 }
 END_TEST
 
+static bool
+record_acknowledgement(struct rig *rig, struct rig_frame *f)
+{
+    struct raft_append_entries_result m;
+    uint64_t *highest = rig->watch_ctx;
+    uint64_t timestamp_ms;
+    uint8_t flags;
+    if (f->kind == RLOG_FRAME_APPEND_RESULT &&
+        rlog_wire_get_append_result(blob_slice(f->body), &m, &timestamp_ms, &flags) == ST_OK &&
+        m.last_log_index > *highest)
+        *highest = m.last_log_index;
+    return true;
+}
+
+/* Returns the index that a follower acknowledges at the end of a restore, during which the leader
+ * was replaced if is_replaced is true. Fails the test unless the follower catches up afterwards. */
+static uint64_t
+acknowledged_after_restore(bool is_replaced)
+{
+    struct rig *rig = start_cluster();
+    struct rig_node *leader = rig_leader(rig, 5000);
+    struct rig_node *n = leave_follower_behind(rig, leader);
+    uint64_t term = leader->term;
+    uint64_t acknowledged = 0;
+    uint64_t index;
+    n->is_slow_restore = true;
+    ck_assert_int_eq(rig_start(rig, n->id, false), ST_OK);
+    for (int i = 0; i < 3000 && n->restores == 0; i++)
+        rig_run(rig, 1);
+    if (is_replaced)
+        ck_assert_int_eq(rlog_transfer(leader->r, 0, rig->now_ms), ST_OK);
+    rig_run(rig, 500);
+    ck_assert_uint_eq(n->term, term + is_replaced);
+    rig->watch = record_acknowledgement;
+    rig->watch_ctx = &acknowledged;
+    rlog_restored(n->r, ST_OK, rig->now_ms);
+    rig->watch = NULL;
+    ck_assert_int_eq(rig_submit(rig_leader(rig, 1), 100, true, &index), ST_OK);
+    rig_converge(rig, index, 1000);
+    rig_free(rig);
+    return acknowledged;
+}
+
+static bool
+snapshot_ack(void)
+{
+    return acknowledged_after_restore(false) > 0 && acknowledged_after_restore(true) == 0;
+}
+
+START_TEST(a_restored_snapshot_is_not_acknowledged_to_a_later_leader)
+{
+    scenario_check(snapshot_ack, BROKEN_SNAPSHOT_ACK);
+}
+END_TEST
+
 START_TEST(a_node_that_stops_while_it_restores_starts_with_the_new_snapshot)
 {
     struct rig *rig = start_cluster();
@@ -545,6 +600,7 @@ suite_snapshots(void)
     tcase_set_timeout(t, 60);
     tcase_add_test(t, staggered_starts_elect_a_leader_once_two_nodes_are_up);
     tcase_add_test(t, a_slow_restore_applies_nothing_and_causes_no_election);
+    tcase_add_test(t, a_restored_snapshot_is_not_acknowledged_to_a_later_leader);
     tcase_add_test(t, a_node_that_stops_while_it_restores_starts_with_the_new_snapshot);
     tcase_add_loop_test(t, the_log_is_retained_for_a_restoring_peer_during_one_snapshot, 1, 3);
     tcase_add_test(t, a_slow_peer_catches_up_from_the_log_after_many_snapshots);
