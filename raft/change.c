@@ -15,19 +15,21 @@ find_peer(const struct rlog_status *leader, uint64_t id)
     return NULL;
 }
 
-/* Returns true if the node is connected and has the current configuration. */
+/* Returns true if the node is connected, has the current configuration and may vote. A recovering
+ * node acknowledges entries, but could not help to replace the leader (rule ELECTABLE in
+ * docs/internals/raft.md). */
 static bool
 is_up_to_date(const struct rlog_status *leader, uint64_t now_index, uint64_t id)
 {
     const struct rlog_peer_status *p = find_peer(leader, id);
     if (id == leader->id)
-        return true;
-    return p != NULL && p->is_connected && p->match_index >= now_index;
+        return !leader->is_recovering;
+    return p != NULL && p->is_connected && p->match_index >= now_index && !p->is_recovering;
 }
 
-/* Returns true if a majority of the voters in the proposed configuration `next` is
- * connected and has the current configuration (rule SETTLED in docs/internals/raft.md).
- * The node absent_id counts as disconnected. Pass 0 to exclude no node. */
+/* Returns true if a majority of the voters in the proposed configuration `next` is up to
+ * date (rule SETTLED in docs/internals/raft.md). The node absent_id counts as
+ * disconnected. Pass 0 to exclude no node. */
 static bool
 can_continue(const struct rlog_status *leader,
              uint64_t now_index,
@@ -215,7 +217,7 @@ rlog_change_name(enum rlog_change_state state)
         "the previous change has not reached all voters yet",
         "the node is not connected",
         "catching up",
-        "too few of the resulting voters are connected",
+        "too few of the resulting voters are connected and have caught up",
         "some members do not have all segment files yet",
         "the node is the leader and must transfer leadership first",
         "not possible",

@@ -3,8 +3,8 @@
  * A new node joins as a standby (a member without a vote) and is promoted only after it
  * has caught up (rule G7 in docs/internals/raft.md). A connected voter is demoted
  * before it is removed, so that it learns that it has no vote. A step is rejected
- * unless a majority of the resulting voters is connected and has the current
- * configuration.
+ * unless a majority of the resulting voters is connected, has the current
+ * configuration and is not recovering.
  *
  * The caller repeats its request until the change is done. Each step follows from the
  * current status, so no progress has to be stored. */

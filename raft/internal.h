@@ -128,8 +128,8 @@ struct rlog_peer {
     /* True if the peer has reported its position (its last term and index) since this
      * node started. */
     bool has_position;
-    /* True if, since its current link came up, the peer has reported that it is not in
-     * the recovering state. */
+    /* True if the peer's latest position or AppendEntries result on its current link says that
+     * it is not in the recovering state. */
     bool has_recovered;
     /* If set, the next report from the peer that it is recovering from a crash makes
      * the leader forget which entries the peer has acknowledged (its match index). The

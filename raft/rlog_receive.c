@@ -241,11 +241,11 @@ receive_append_result(struct rlog *r, uint64_t peer, struct slice body)
 {
     struct raft_message m;
     uint64_t timestamp_ms;
-    uint8_t disk;
+    uint8_t flags;
     memset(&m, 0, sizeof m);
     m.type = RAFT_APPEND_ENTRIES_RESULT;
     struct raft_append_entries_result *result = &m.append_entries_result;
-    if (rlog_wire_get_append_result(body, result, &timestamp_ms, &disk) != ST_OK ||
+    if (rlog_wire_get_append_result(body, result, &timestamp_ms, &flags) != ST_OK ||
         !term_is_sane(r, result->term))
         return ST_INVALID;
     if (!rlog_is_leader(r))
@@ -259,11 +259,12 @@ receive_append_result(struct rlog *r, uint64_t peer, struct slice body)
         if (result->rejected == 0 && result->last_log_index > r->log.last)
             return ST_INVALID;
         p->has_reported = true;
-        p->is_full = (disk & RLOG_WIRE_FULL) != 0;
-        p->is_slow = (disk & RLOG_WIRE_SLOW) != 0;
+        p->has_recovered = (flags & RLOG_WIRE_RECOVERING) == 0;
+        p->is_full = (flags & RLOG_WIRE_FULL) != 0;
+        p->is_slow = (flags & RLOG_WIRE_SLOW) != 0;
         if (p->is_slow)
             p->slow_at_ms = r->now_ms;
-        p->is_busy = (disk & RLOG_WIRE_BUSY) != 0;
+        p->is_busy = (flags & RLOG_WIRE_BUSY) != 0;
         if (p->is_busy)
             p->busy_at_ms = r->now_ms;
         record_reply(r, p, result, timestamp_ms);

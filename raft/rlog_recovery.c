@@ -216,47 +216,19 @@ rlog_send_position(struct rlog *r, uint64_t peer, bool is_reply)
     rlog_send_frame(r, peer, RLOG_FRAME_POSITION, NULL, 0);
 }
 
-/* Returns the time of this standby's next report, or UINT64_MAX if it has none to send. */
-static uint64_t
-standby_report_ms(const struct rlog *r)
-{
-    const struct raft_server *self = rlog_server(r, r->options.id);
-    if (self == NULL || self->role == RAFT_VOTER)
-        return UINT64_MAX;
-    const struct rlog_peer *leader = rlog_peer_find_const(r, rlog_known_leader(r));
-    return leader == NULL || !leader->is_connected
-               ? UINT64_MAX
-               : r->recovery.reported_ms + r->options.election_ms;
-}
-
-/* If this node is a standby (a member without a vote), periodically reports to the
- * leader that it is not recovering. The leader promotes a standby only after such a
- * report (rule PROMOTE in docs/internals/raft.md), and a single report could be
- * lost. */
-static void
-report_as_standby(struct rlog *r)
-{
-    if (r->now_ms < standby_report_ms(r))
-        return;
-    r->recovery.reported_ms = r->now_ms;
-    rlog_send_position(r, rlog_known_leader(r), false);
-}
-
 uint64_t
 rlog_recovery_deadline(const struct rlog *r)
 {
     if (!r->recovery.is_active)
-        return standby_report_ms(r);
+        return UINT64_MAX;
     return r->recovery.reported_ms + r->options.heartbeat_ms;
 }
 
 void
 rlog_tick_recovery(struct rlog *r)
 {
-    if (!r->recovery.is_active) {
-        report_as_standby(r);
+    if (!r->recovery.is_active)
         return;
-    }
     if (r->now_ms < r->recovery.reported_ms + r->options.heartbeat_ms)
         return;
     bool is_changed =

@@ -212,10 +212,11 @@ send_entries(struct rlog *r,
 }
 
 static uint8_t
-disk_flags(const struct rlog *r)
+result_flags(const struct rlog *r)
 {
     return (uint8_t)((r->is_full ? RLOG_WIRE_FULL : 0) | (rlog_is_slow(r) ? RLOG_WIRE_SLOW : 0) |
-                     (r->now_ms < r->busy_until_ms ? RLOG_WIRE_BUSY : 0));
+                     (r->now_ms < r->busy_until_ms ? RLOG_WIRE_BUSY : 0) |
+                     (r->recovery.is_active ? RLOG_WIRE_RECOVERING : 0));
 }
 
 void
@@ -228,7 +229,7 @@ rlog_send_result(struct rlog *r, uint64_t peer, uint64_t last_log_index)
         .last_log_index = last_log_index,
     };
     bytes_clear(&r->header);
-    rlog_wire_put_append_result(&r->header, &m, r->leader_timestamp_ms, disk_flags(r));
+    rlog_wire_put_append_result(&r->header, &m, r->leader_timestamp_ms, result_flags(r));
     rlog_send_frame(r, peer, RLOG_FRAME_APPEND_RESULT, NULL, 0);
 }
 
@@ -247,7 +248,7 @@ send_append_result(struct rlog *r,
     assert(m.rejected != 0 || m.last_log_index <= r->stored); /* Rule R2. */
     bytes_clear(&r->header);
     rlog_wire_put_append_result(&r->header, &m, src->is_stale ? 0 : r->leader_timestamp_ms,
-                                disk_flags(r));
+                                result_flags(r));
     rlog_send_frame(r, message->server_id, RLOG_FRAME_APPEND_RESULT, NULL, 0);
 }
 

@@ -175,10 +175,10 @@ void
 rlog_wire_put_append_result(struct bytes *out,
                             const struct raft_append_entries_result *m,
                             uint64_t timestamp_ms,
-                            uint8_t disk)
+                            uint8_t flags)
 {
     bytes_put_u8(out, m->version);
-    bytes_put_u8(out, disk);
+    bytes_put_u8(out, flags);
     bytes_put_u16(out, m->features);
     bytes_put_u16(out, m->capacity);
     put_zeros(out, 2);
@@ -192,13 +192,14 @@ enum status
 rlog_wire_get_append_result(struct slice body,
                             struct raft_append_entries_result *m,
                             uint64_t *ret_timestamp_ms,
-                            uint8_t *ret_disk)
+                            uint8_t *ret_flags)
 {
     struct reader r = reader_of(body);
     memset(m, 0, sizeof *m);
     read_version(&r, VERSION_APPEND_RESULT);
     m->version = VERSION_APPEND_RESULT;
-    uint8_t disk = read_flags(&r, RLOG_WIRE_FULL | RLOG_WIRE_SLOW | RLOG_WIRE_BUSY);
+    uint8_t flags =
+        read_flags(&r, RLOG_WIRE_FULL | RLOG_WIRE_SLOW | RLOG_WIRE_BUSY | RLOG_WIRE_RECOVERING);
     m->features = read_u16(&r);
     m->capacity = read_u16(&r);
     read_zeros(&r, 2);
@@ -209,7 +210,7 @@ rlog_wire_get_append_result(struct slice body,
     if (!reader_done(&r) || m->term == 0 || (m->rejected > 0 && m->last_log_index >= m->rejected))
         return ST_INVALID;
     *ret_timestamp_ms = timestamp_ms;
-    *ret_disk = disk;
+    *ret_flags = flags;
     return ST_OK;
 }
 

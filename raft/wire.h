@@ -43,10 +43,11 @@ enum rlog_frame_kind {
 #define RLOG_WIRE_INDEX_MAX   (UINT64_C(1) << 62)
 #define RLOG_META_BYTES_MAX   (56 + 16 + RLOG_MEMBERS_MAX * (8 + 128 + 1))
 
-/* The flags with which a follower reports the health of its disk. */
-#define RLOG_WIRE_FULL 1u
-#define RLOG_WIRE_SLOW 2u
-#define RLOG_WIRE_BUSY 4u
+/* The flags with which a follower reports the health of its disk, and that it is recovering. */
+#define RLOG_WIRE_FULL       1u
+#define RLOG_WIRE_SLOW       2u
+#define RLOG_WIRE_BUSY       4u
+#define RLOG_WIRE_RECOVERING 8u
 
 struct rlog_position {
     uint64_t last_term;
@@ -108,11 +109,11 @@ void rlog_wire_put_append(struct bytes *out,
                           uint32_t count);
 
 /* Encodes an AppendEntries result. timestamp_ms is the timestamp from the request, and
- * `disk` contains the flags RLOG_WIRE_FULL, RLOG_WIRE_SLOW and RLOG_WIRE_BUSY. */
+ * `flags` contains RLOG_WIRE_FULL and the other flags of a follower. */
 void rlog_wire_put_append_result(struct bytes *out,
                                  const struct raft_append_entries_result *m,
                                  uint64_t timestamp_ms,
-                                 uint8_t disk);
+                                 uint8_t flags);
 
 /* Encodes a RequestVote. */
 void rlog_wire_put_vote(struct bytes *out, const struct raft_request_vote *m);
@@ -152,7 +153,7 @@ enum status rlog_wire_get_append(struct blob *frame,
 enum status rlog_wire_get_append_result(struct slice body,
                                         struct raft_append_entries_result *m,
                                         uint64_t *ret_timestamp_ms,
-                                        uint8_t *ret_disk) MUST_USE;
+                                        uint8_t *ret_flags) MUST_USE;
 
 /* Decodes a RequestVote. */
 enum status rlog_wire_get_vote(struct slice body, struct raft_request_vote *m) MUST_USE;

@@ -1,6 +1,7 @@
 # Copies of the log and replica sources in which a mutant can be activated. A test program compiles these copies and
 # links the remaining code from the libraries.
 MUTANTS = \
+	tests/mutants/raft/change.c \
 	tests/mutants/raft/rlog_bootstrap.c \
 	tests/mutants/raft/rlog_detect.c \
 	tests/mutants/raft/rlog_elect.c \

@@ -124,6 +124,17 @@ START_TEST(a_step_that_would_lose_the_quorum_is_rejected)
 }
 END_TEST
 
+START_TEST(a_recovering_voter_does_not_count_towards_the_resulting_quorum)
+{
+    leader.peers[1].is_recovering = true;
+    ck_assert_int_eq(step(RLOG_TARGET_REMOVED, 2, NULL), RLOG_CHANGE_TOO_FEW);
+    ck_assert_int_eq(step(RLOG_TARGET_VOTER, 2, "moved:1"), RLOG_CHANGE_TOO_FEW);
+    ck_assert_int_eq(step(RLOG_TARGET_REMOVED, 3, NULL), RLOG_CHANGE_STEP);
+    leader.is_recovering = true;
+    ck_assert_int_eq(step(RLOG_TARGET_REMOVED, 3, NULL), RLOG_CHANGE_TOO_FEW);
+}
+END_TEST
+
 START_TEST(a_relayed_voter_does_not_count_towards_the_resulting_quorum)
 {
     struct rlog_change change = {.target = RLOG_TARGET_REMOVED, .id = 3, .relayed_peers = 1};
@@ -272,6 +283,7 @@ suite_change(void)
     tcase_add_test(steps, a_connected_node_is_demoted_before_it_is_removed);
     tcase_add_test(steps, a_disconnected_node_is_removed_in_one_step);
     tcase_add_test(steps, a_step_that_would_lose_the_quorum_is_rejected);
+    tcase_add_test(steps, a_recovering_voter_does_not_count_towards_the_resulting_quorum);
     tcase_add_test(steps, a_relayed_voter_does_not_count_towards_the_resulting_quorum);
     tcase_add_test(steps, a_step_waits_until_the_previous_step_is_replicated);
     tcase_add_test(steps, the_leader_and_the_last_voter_cannot_be_removed);

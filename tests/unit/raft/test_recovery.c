@@ -387,10 +387,10 @@ END_TEST
 /* Drops the frames in which node 2 reports its last entry and whether it is
  * recovering. */
 static bool
-drop_positions(struct rig *rig, struct rig_frame *frame)
+drop_reports(struct rig *rig, struct rig_frame *frame)
 {
     (void)rig;
-    return frame->from != 2 || frame->kind != RLOG_FRAME_POSITION;
+    return frame->from != 2;
 }
 
 /* The standby's machine crashes before it receives its promotion. According to its own
@@ -415,7 +415,7 @@ START_TEST(a_crashed_standby_votes_for_the_node_that_promoted_it)
     rig_run(rig, 2000);
     ck_assert(!rig_status(leader).peers[0].is_recovering);
     rig_stop(rig, 2, false, true);
-    rig->watch = drop_positions;
+    rig->watch = drop_reports;
     ck_assert_int_eq(rig_start(rig, 2, false), ST_OK);
     rig_run(rig, 2000);
     ck_assert(rig_status(leader).peers[0].is_connected);
@@ -423,7 +423,7 @@ START_TEST(a_crashed_standby_votes_for_the_node_that_promoted_it)
      * arrives. */
     ck_assert(rig_status(leader).peers[0].is_recovering);
     rig->watch = NULL;
-    rig_run(rig, 2000); /* The peer repeats its report of whether it is recovering. */
+    rig_run(rig, 2000); /* The peer repeats its report in each reply. */
     ck_assert(!rig_status(leader).peers[0].is_recovering);
     rig_cut(rig, 2, true);
     members.members[1].is_voter = true;

@@ -4,6 +4,7 @@
 #include "tests/unit/raft/scenario.h"
 #include "tests/unit/raft/suites.h"
 
+#include "raft/change.h"
 #include "raft/internal.h"
 
 #include <check.h>
@@ -221,6 +222,81 @@ START_TEST(any_node_can_rejoin_and_catch_up)
         rig_converge(rig, submit_some(leader, 5), 3000);
         rig_free(rig);
     }
+}
+END_TEST
+
+/* Drops the leader's positions, without which a recovery cannot end. */
+static bool
+drop_positions(struct rig *rig, struct rig_frame *f)
+{
+    return f->kind != RLOG_FRAME_POSITION || rig->nodes[f->from].role != RLOG_LEADER;
+}
+
+/* Proposes the next step of a removal if there is one, and returns the state of the removal. */
+static enum rlog_change_state
+remove_step(struct rig_node *leader, uint64_t id)
+{
+    const struct rlog_change change = {.target = RLOG_TARGET_REMOVED, .id = id};
+    struct rlog_status status = rig_status(leader);
+    struct rlog_members now;
+    struct rlog_members next;
+    uint64_t index = rlog_newest_members(leader->r, &now);
+    enum rlog_change_state state = rlog_change_next(&status, &now, index, &change, &next);
+    if (state == RLOG_CHANGE_STEP)
+        ck_assert_int_eq(rlog_change_members(leader->r, &next, &index), ST_OK);
+    return state;
+}
+
+/* One follower rejoins, the other is removed, and the leader restarts. */
+static bool
+removal_during_rejoin(void)
+{
+    struct rig *rig = rig_new(3);
+    start_all(rig);
+    struct rig_node *leader = rig_leader(rig, 5000);
+    uint64_t rejoining = leader->id % 3 + 1;
+    uint64_t healthy = rejoining % 3 + 1;
+    rig->watch = drop_positions;
+    restart_empty(rig, rejoining);
+    rig_converge(rig, submit_some(leader, 5), 3000);
+    rig_run(rig, 100);
+    ck_assert(rig_status(&rig->nodes[rejoining]).is_recovering);
+    ck_assert_int_ne(remove_step(leader, healthy), RLOG_CHANGE_BUSY);
+    rig_run(rig, 100);
+    rig_stop(rig, leader->id, false, true);
+    rig->watch = NULL;
+    ck_assert_int_eq(rig_start(rig, leader->id, false), ST_OK);
+    rig_run(rig, 5000);
+    leader = leader->role == RLOG_LEADER ? leader : &rig->nodes[healthy];
+    /* The rejoining node has caught up by now, and counts again. */
+    bool ok = leader->role == RLOG_LEADER &&
+              remove_step(leader, 6 - rejoining - leader->id) == RLOG_CHANGE_STEP;
+    rig_free(rig);
+    return ok;
+}
+
+START_TEST(a_removal_during_a_rejoin_leaves_voters_that_can_elect_a_leader)
+{
+    scenario_check(removal_during_rejoin, BROKEN_ELECTABLE);
+}
+END_TEST
+
+static bool
+drop_all_positions(struct rig *rig, struct rig_frame *f)
+{
+    (void)rig;
+    return f->kind != RLOG_FRAME_POSITION;
+}
+
+START_TEST(the_leader_learns_from_acknowledgements_that_a_voter_has_recovered)
+{
+    struct rig *rig = rig_new(3);
+    rig->watch = drop_all_positions;
+    start_all(rig);
+    struct rig_node *leader = rig_leader(rig, 5000);
+    rig_converge(rig, submit_some(leader, 5), 3000);
+    ck_assert_int_eq(remove_step(leader, leader->id % 3 + 1), RLOG_CHANGE_STEP);
+    rig_free(rig);
 }
 END_TEST
 
@@ -462,6 +538,8 @@ suite_rejoin(void)
     tcase_add_test(t, rejoining_ends_at_a_synced_commit_of_the_leaders_own_term);
     tcase_add_test(t, a_restart_while_rejoining_keeps_the_strict_rules);
     tcase_add_loop_test(t, any_node_can_rejoin_and_catch_up, 0, 2);
+    tcase_add_test(t, a_removal_during_a_rejoin_leaves_voters_that_can_elect_a_leader);
+    tcase_add_test(t, the_leader_learns_from_acknowledgements_that_a_voter_has_recovered);
     tcase_add_test(t, two_rejoining_nodes_elect_no_leader);
     tcase_add_test(t, a_running_install_is_not_cancelled_when_the_log_is_closed);
     tcase_add_test(t, the_leader_resets_the_match_index_of_a_peer_that_lost_entries);

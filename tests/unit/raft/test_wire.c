@@ -163,7 +163,7 @@ START_TEST(the_small_frames_round_trip)
                      ST_OK);
     ck_assert(ar2.term == 7 && ar2.last_log_index == 90 && ar2.features == 1 && ar2.capacity == 2 &&
               timestamp == 55 && disk == RLOG_WIRE_SLOW);
-    b.data[1] = 8; /* An unknown flag. */
+    b.data[1] = 16; /* An unknown flag. */
     ck_assert_int_eq(rlog_wire_get_append_result(slice_of(b.data, b.size), &ar2, &timestamp, &disk),
                      ST_INVALID);
     bytes_clear(&b);
