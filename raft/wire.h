@@ -149,7 +149,7 @@ enum status rlog_wire_get_append(struct blob *frame,
                                  uint64_t *ret_timestamp_ms,
                                  struct rlog_entry *entries) MUST_USE;
 
-/* Decodes an AppendEntries result with its echoed timestamp and disk flags. */
+/* Decodes an AppendEntries result with its echoed timestamp and flags. */
 enum status rlog_wire_get_append_result(struct slice body,
                                         struct raft_append_entries_result *m,
                                         uint64_t *ret_timestamp_ms,

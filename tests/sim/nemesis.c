@@ -3,10 +3,9 @@
  * MODE_KILLS promises that durability 1 survives any process crashes and one machine
  * crash at a time. A machine therefore crashes only if all others have recovered. In
  * both modes, only one node at a time has its data quarantined, because a second node
- * could have the last copy. Data is not quarantined during a membership change either,
- * when a node may not know yet that it is a voter. Backlog files are corrupted or
- * destroyed only if the other nodes can replace them. A fault that is not allowed or not
- * possible is skipped. */
+ * could have the last copy. The other nodes must be a quorum, also after a pending
+ * membership change. Backlog files are corrupted or destroyed only if the other nodes can
+ * replace them. A fault that is not allowed or not possible is skipped. */
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "broker/backlog/parked.h"
@@ -150,8 +149,8 @@ flip(struct sim *s, const struct injection *d)
     bool is_first_start = is_volume && s->now_us == 0;
     if (d->who == NULL || !d->who->is_member)
         return false;
-    if (!is_first_start && (one_is_lossy(s) || member_count(s) < 3 || !sim_operator_is_idle(s) ||
-                            !segments_may_lose(s, d->who)))
+    if (!is_first_start &&
+        (one_is_lossy(s) || !sim_can_spare(s, d->who) || !segments_may_lose(s, d->who)))
         return false;
     if (d->who->is_alive)
         sim_node_kill(s, d->who, false);

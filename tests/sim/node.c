@@ -203,7 +203,7 @@ sim_node_start(struct sim *s, struct sim_node *n)
     n->incarnation++;
     n->started_us = n->last_iteration_us = s->now_us;
     n->members_index = n->seen_applied = 0;
-    n->seen_peers = 0;
+    n->seen_peers = n->unnoticed_losses = 0;
     if (s->now_us > 0)
         s->late_time_us = LATE_FRAME_US;
     n->is_alive = true;
@@ -253,6 +253,8 @@ sim_node_quarantine(struct sim *s, struct sim_node *n)
     n->is_crashed = n->is_empty = true;
     n->fatal_count = 0;
     s->counts.rejoins++;
+    for (uint32_t i = 1; i <= s->node_count; i++)
+        s->nodes[i].unnoticed_losses |= (uint32_t)s->nodes[i].sees[n->id] << n->id;
 }
 
 static bool
@@ -281,7 +283,7 @@ found_cluster(struct sim *s, struct sim_node *n)
  *
  * The first two errors only cause a restart. After the third, the node's data is
  * quarantined, except for the term and the vote, unless another node has already lost
- * its data.
+ * its data or the other nodes are no quorum.
  *
  * If the error was a failed fsync, the node loses all data that was not fsynced. */
 void
@@ -293,7 +295,7 @@ sim_node_die(struct sim *s, struct sim_node *n)
     }
     bool is_failing = n->is_failing;
     bool is_worthless =
-        !is_failing && n->fatal_count > 2 && !another_is_empty(s, n) && sim_operator_is_idle(s);
+        !is_failing && n->fatal_count > 2 && !another_is_empty(s, n) && sim_can_spare(s, n);
     uint64_t down_us = n->restart_us != 0 ? n->restart_us : sim_range(s, 20000, 500000);
     n->restart_us = 0;
     sim_node_kill(s, n, is_failing);
@@ -512,6 +514,8 @@ take_link(struct sim *s, struct sim_node *n, uint64_t number)
     uint64_t peer = number & 0xffffffff;
     n->sees[peer] = (number >> 32 & 1) != 0;
     n->seen_peers |= (uint32_t)n->sees[peer] << peer;
+    if (!n->sees[peer])
+        n->unnoticed_losses &= ~(1u << peer);
     if (n->sees[peer])
         replica_peer_up(n->replica, peer, sim_node_now_ms(s));
     else

@@ -398,6 +398,29 @@ change(struct generator *k)
     k->now_ms += range(k, 200, 1500);
 }
 
+/* A follower loses its data shortly before or during a membership change. When it has installed a
+ * snapshot, it is interrupted, and the target of the change may be. So is the leader after a step. */
+static void
+script_change_and_loss(struct generator *k)
+{
+    static const enum fault_kind kinds[] = {FAULT_GROW, FAULT_SHRINK, FAULT_SHRINK, FAULT_REPLACE};
+    struct who target = marked(chance(k, 600) ? 2 : (uint32_t)range(k, 0, 1));
+    put(k, 0, FAULT_UNCUT, nobody, 0);
+    put(k, 0, FAULT_MARK, leader, 0);
+    struct fault *loss =
+        put(k, 0, chance(k, 500) ? FAULT_FLIP : FAULT_WIPE, marked(1), range(k, 5, 300));
+    if (chance(k, 300))
+        on(loss, chance(k, 500) ? TRIGGER_CHANGE : TRIGGER_CHANGED, range(k, 1, 2), range(k, 0, 3));
+    put(k, 0, kinds[range(k, 0, 3)], target, 0);
+    /* A deaf node acknowledges the snapshot, but cannot catch up with the entries after it. */
+    on(chance(k, 700) ? put(k, 0, FAULT_DEAF, it, range(k, 100, 1000)) : put_stop(k, 0, it),
+       TRIGGER_INSTALLED, 1, 0);
+    if (chance(k, 700))
+        on(put(k, 0, FAULT_KILL, target, down_ms(k)), TRIGGER_INSTALLED, 1, 0);
+    on(put_stop(k, 0, it), TRIGGER_CHANGE, range(k, 1, 2), range(k, 0, 20));
+    k->now_ms += range(k, 500, 1500);
+}
+
 /* All clocks step by the same amount. In half of the cases that happens during an outage,
  * and one node's clock follows only some time after the restart. */
 static void
@@ -487,7 +510,10 @@ put_kind(struct generator *k, uint32_t kind)
         script_lost_writes(k);
         break;
     case SCRIPT_CHANGE:
-        change(k);
+        if (chance(k, 500))
+            change(k);
+        else
+            script_change_and_loss(k);
         break;
     case SCRIPT_CLOCKS:
         step_clocks(k);
@@ -534,6 +560,8 @@ weight(const struct plan_options *o, uint32_t kind)
         return x;
     if (kind == FAULT_CORRUPT)
         return 2 * x;
+    if (kind == FAULT_KIND_COUNT + SCRIPT_CHANGE)
+        return 8 * x;
     if (kind >= FAULT_KIND_COUNT)
         return 3 * x;
     return x < 3 ? 0 : x - 2;

@@ -116,6 +116,10 @@ void segments_forget(struct sim *s, const struct sim_node *n);
  * other member still lacks data from an earlier fault. */
 bool segments_may_lose(struct sim *s, const struct sim_node *n);
 
+/* Returns false if no other member than n has some message. Otherwise counts the copies that those
+ * members lack as lost by a fault, because n is about to be removed without waiting for them. */
+bool segments_give_up(struct sim *s, const struct sim_node *n);
+
 /* Returns true if some member has a corrupt file that it may not have noticed. */
 bool segments_are_corrupt(struct sim *s);
 

@@ -272,6 +272,8 @@ struct sim_node {
     /* For each peer, true if the node believes that the link is up. */
     bool sees[SIM_NODES_MAX + 1];
     uint32_t seen_peers; /* Has the bit 1 << id for each peer that this process has ever seen. */
+    /* Has the bit 1 << id for each peer that has lost its data, until this node sees their link go down. */
+    uint32_t unnoticed_losses;
     uint64_t iterations;
     uint64_t last_iteration_us;
     /* The remaining fields describe the node's gateway, which forwards client requests
@@ -666,5 +668,20 @@ void sim_operator_event(struct sim *s);
 
 /* Returns true if no membership change is pending. */
 bool sim_operator_is_idle(const struct sim *s);
+
+/* The voters of the committed membership, and of each later one that a node has in its log and that
+ * may therefore take effect. Each set has the bit 1 << id for each voter. */
+struct sim_voters {
+    uint32_t count;
+    uint32_t sets[SIM_NODES_MAX + 1];
+};
+
+void sim_get_voters(const struct sim *s, struct sim_voters *ret_voters);
+
+/* Returns true if the set `nodes` contains a majority of each set of voters. */
+bool sim_is_quorum(const struct sim_voters *voters, uint32_t nodes);
+
+/* Returns true if the nodes other than n are a quorum, with and without a pending change. */
+bool sim_can_spare(const struct sim *s, const struct sim_node *n);
 
 #endif

@@ -293,6 +293,8 @@ bool oracle_is_synced(const struct oracle *o, struct log_position position);
 
 /* Returns the highest log index that any node has applied. */
 uint64_t oracle_entries(const struct oracle *o);
+/* Finds the last committed membership. Returns its index, or 0 if no node has applied one. */
+uint64_t oracle_committed_members(const struct oracle *o, struct rlog_members *ret_members);
 
 /* --- Nodes: checker_state.c --- */
 

@@ -1,11 +1,13 @@
 /* Checks that the cluster works while a minority of its nodes is slow, hung or half connected.
  *
- * A healthy majority is a majority of the members that are running, are not recovering, have
- * working disks, and reach each other in both directions. Nothing is assumed about the other
- * members, and one of them may be the leader.
+ * A healthy majority is a majority of the voters that are running, are not recovering, have
+ * working disks, and reach each other in both directions. During a membership change, it must be a
+ * majority both with and without that change. Nothing is assumed about the other members, and one of
+ * them may be the leader.
  *
  *   availability   While there is a healthy majority, the cluster is not without a serving leader
- *                  for SERVICE_US. That also holds if all members are present but recovering.
+ *                  for SERVICE_US. That also holds if all members are present but recovering,
+ *                  or if one of them is rejoining.
  *   live-accepts   A node of a healthy majority accepts clients within BOUND_US, unless it has no
  *                  link to the serving leader. At least one node of the majority accepts them.
  *   live-replies   A request to such a node gets its reply within BOUND_US, plus the wait of a long
@@ -63,10 +65,9 @@ is_held_by_failing_disk(const struct sim *s, const struct sim_node *n)
 static bool
 is_working(const struct sim *s, const struct sim_node *n)
 {
-    /* A node without a log knows no members and does not vote. */
-    return sim_disk_last(n->disk) > 0 && n->is_alive && !n->is_dying && !n->is_empty &&
-           s->now_us >= n->backlog_us && s->now_us >= n->paused_until_us &&
-           !sim_disk_is_faulty(n->disk) && !is_held_by_failing_disk(s, n);
+    return n->is_alive && !n->is_dying && s->now_us >= n->backlog_us &&
+           s->now_us >= n->paused_until_us && !sim_disk_is_faulty(n->disk) &&
+           !is_held_by_failing_disk(s, n);
 }
 
 static bool
@@ -90,32 +91,71 @@ is_sending_snapshot(const struct sim *s)
     return false;
 }
 
-/* Returns the union of all healthy majorities. Sets *ret_is_complete if all members are working and
- * connected, even if some are recovering. */
-static uint32_t
-find_majorities(const struct sim *s, bool *ret_is_complete)
+static bool
+lists_as_voter(const struct sim_node *n, uint32_t id)
 {
+    const struct raft_server *server = rlog_server(replica_rlog(n->replica), id);
+    return server != NULL && server->role == RAFT_VOTER;
+}
+
+/* Returns true if a node of the set has missed its promotion by another one, and has an entry of a later
+ * term than every node of the set that may campaign. If the set needs that standby for a quorum, it
+ * elects no leader ("Known limits" in docs/internals/raft.md). */
+static bool
+has_standby_ahead(const struct sim *s, uint32_t set)
+{
+    uint64_t voter_term = 0;
+    uint64_t standby_term = 0;
+    for (uint32_t i = 1; i <= s->node_count; i++) {
+        if (!has(set, i))
+            continue;
+        uint64_t term = rlog_last_term(replica_rlog(s->nodes[i].replica));
+        if (lists_as_voter(&s->nodes[i], i))
+            voter_term = max_u64(voter_term, term);
+        for (uint32_t j = 1; j <= s->node_count; j++)
+            if (has(set, j) && lists_as_voter(&s->nodes[j], i))
+                standby_term = max_u64(standby_term, term);
+    }
+    return standby_term > voter_term;
+}
+
+struct health {
+    uint32_t majorities; /* The union of all healthy majorities. */
+    bool is_present;     /* True if all members are working and connected. */
+    bool is_complete;    /* True if they also have their logs, even if some are recovering. */
+};
+
+static struct health
+find_health(const struct sim *s)
+{
+    struct health h = {0};
+    struct sim_voters voters;
     uint32_t members = 0;
     uint32_t working = 0;
+    uint32_t empty = 0;
     uint32_t crashed = 0;
-    uint32_t found = 0;
-    *ret_is_complete = false;
+    uint32_t may_vote = 0;
     if (sim_fault_rate(s, FAULT_LOSS) > 0 ||
         (sim_fault_rate(s, FAULT_SHUFFLE) > 0 && is_sending_snapshot(s)) ||
-        sim_fault_rate(s, FAULT_SLOW) > 5 || !sim_operator_is_idle(s))
-        return 0;
+        sim_fault_rate(s, FAULT_SLOW) > 5)
+        return h;
     for (uint32_t i = 1; i <= s->node_count; i++) {
         const struct sim_node *n = &s->nodes[i];
         members |= (uint32_t)n->is_member << i;
         working |= (uint32_t)(n->is_member && is_working(s, n)) << i;
+        empty |= (uint32_t)(n->is_empty || n->is_joining) << i;
         crashed |= (uint32_t)n->is_crashed << i;
     }
-    *ret_is_complete = working == members && is_connected(s, members);
-    uint32_t healthy = working & ~crashed;
+    h.is_present = working == members && is_connected(s, members);
+    h.is_complete = h.is_present && (members & empty) == 0;
+    sim_get_voters(s, &voters);
+    for (uint32_t i = 0; i < voters.count; i++)
+        may_vote |= voters.sets[i];
+    uint32_t healthy = working & may_vote & ~empty & ~crashed;
     for (uint32_t set = healthy; set != 0; set = (set - 1) & healthy)
-        if (__builtin_popcount(set) > __builtin_popcount(members) / 2 && is_connected(s, set))
-            found |= set;
-    return found;
+        if (sim_is_quorum(&voters, set) && is_connected(s, set) && !has_standby_ahead(s, set))
+            h.majorities |= set;
+    return h;
 }
 
 static void
@@ -318,18 +358,18 @@ __wrap_backlog_reader_fails_at(struct broker *b,
 void
 sim_check_liveness(struct sim *s)
 {
-    bool is_complete;
-    uint32_t healthy = find_majorities(s, &is_complete);
-    check_availability(s, healthy != 0 || is_complete);
+    struct health h = find_health(s);
+    uint32_t healthy = h.majorities;
+    check_availability(s, healthy != 0 || h.is_present);
     if (sim_leader(s) == NULL || s->now_us < sim_leader(s)->disk->frozen_until_us)
         sim_postpone_shortages(s, INTERVAL_US);
-    if (!is_complete)
+    if (!h.is_complete)
         segments_note_degraded(s, repair_sources(s, healthy));
     for (uint32_t i = 1; i <= s->node_count; i++) {
         struct sim_node *n = &s->nodes[i];
         if (!has(healthy, i) || is_bypassed(s, n, healthy))
             n->excused_us = s->now_us;
-        if (!is_complete && is_overdue(s, n, 0, 0))
+        if (!h.is_complete && is_overdue(s, n, 0, 0))
             s->counts.degraded_runs = 1;
         if (is_overdue(s, n, n->accepted_us, 0))
             sim_violation(s,

@@ -359,6 +359,29 @@ segments_forget(struct sim *s, const struct sim_node *n)
 }
 
 bool
+segments_give_up(struct sim *s, const struct sim_node *n)
+{
+    uint8_t others = 0;
+    segments_check(s);
+    for (uint32_t i = 1; i <= s->node_count; i++)
+        if (s->nodes[i].is_member && i != n->id)
+            others |= bit_of(&s->nodes[i]);
+    LIST_FOREACH (node, &s->segments->needed) {
+        const struct model_segment *g = needed_segment(node);
+        for (const struct model_message *m = g->messages; m < g->messages + g->count; m++)
+            if (is_needed(s, m) && (m->holders & others) == 0)
+                return false;
+    }
+    LIST_FOREACH (node, &s->segments->needed) {
+        struct model_segment *g = needed_segment(node);
+        for (const struct model_message *m = g->messages; m < g->messages + g->count; m++)
+            if (is_needed(s, m))
+                g->excused |= others & (uint8_t)~m->holders;
+    }
+    return true;
+}
+
+bool
 segments_may_lose(struct sim *s, const struct sim_node *n)
 {
     segments_check(s);

@@ -34,8 +34,10 @@ struct oracle {
     uint64_t vote_for[SIM_NODES_MAX + 1];
     struct committed *entries; /* Indexed by log index. */
     uint64_t entry_capacity;
-    uint64_t last; /* The highest index that any node has applied. */
-    uint64_t safe; /* A quorum has fsynced the entries up to this index. */
+    uint64_t last;               /* The highest index that any node has applied. */
+    uint64_t safe;               /* A quorum has fsynced the entries up to this index. */
+    struct rlog_members members; /* The last committed membership. */
+    uint64_t members_index;
 };
 
 struct oracle *
@@ -69,6 +71,13 @@ bool
 oracle_is_synced(const struct oracle *o, struct log_position position)
 {
     return position.index <= o->safe && oracle_is_committed(o, position);
+}
+
+uint64_t
+oracle_committed_members(const struct oracle *o, struct rlog_members *ret_members)
+{
+    *ret_members = o->members;
+    return o->members_index;
 }
 
 void
@@ -332,6 +341,9 @@ record_applied(struct oracle *o,
     }
     if ((e->is_sync || e->type != RLOG_COMMAND) && e->index > o->safe)
         o->safe = e->index;
+    if (e->type == RLOG_CHANGE && e->index > o->members_index &&
+        rlog_members_decode(rlog_payload(e), &o->members) == ST_OK)
+        o->members_index = e->index;
     if (e->type == RLOG_CHANGE && e->index > 1)
         sim_trigger(s, TRIGGER_CHANGED, n->id, 0);
 }

@@ -14,7 +14,6 @@
 #include <string.h>
 
 #define CHANGES_MAX 8
-#define VOTERS_MIN  3
 
 struct target {
     uint32_t node;
@@ -91,7 +90,7 @@ sim_operator_request(struct sim *s, enum fault_kind kind, const struct sim_node 
         uint32_t spare = find_spare(s);
         if (spare == 0 || !target(o, spare, false))
             return false;
-    } else if (members_then(s) <= VOTERS_MIN) {
+    } else if (members_then(s) <= 1) {
         return false;
     }
     return !is_removal || target(o, n->id, true);
@@ -105,6 +104,46 @@ sim_operator_is_idle(const struct sim *s)
         if (o->leave_us[i] != 0)
             return false;
     return o->count == 0;
+}
+
+/* --- Quorums --- */
+
+static uint32_t
+voters_of(const struct rlog_members *m)
+{
+    uint32_t nodes = 0;
+    for (uint32_t i = 0; i < m->count; i++)
+        nodes |= (uint32_t)m->members[i].is_voter << m->members[i].id;
+    return nodes;
+}
+
+void
+sim_get_voters(const struct sim *s, struct sim_voters *ret_voters)
+{
+    struct rlog_members m;
+    uint64_t committed = oracle_committed_members(s->oracle, &m);
+    *ret_voters = (struct sim_voters){.count = 1};
+    ret_voters->sets[0] = voters_of(committed == 0 ? &s->initial_members : &m);
+    for (uint32_t i = 1; i <= s->node_count; i++)
+        if (sim_disk_members(s->nodes[i].disk, &m) > committed)
+            ret_voters->sets[ret_voters->count++] = voters_of(&m);
+}
+
+bool
+sim_is_quorum(const struct sim_voters *voters, uint32_t nodes)
+{
+    for (uint32_t i = 0; i < voters->count; i++)
+        if (__builtin_popcount(voters->sets[i] & nodes) <= __builtin_popcount(voters->sets[i]) / 2)
+            return false;
+    return true;
+}
+
+bool
+sim_can_spare(const struct sim *s, const struct sim_node *n)
+{
+    struct sim_voters voters;
+    sim_get_voters(s, &voters);
+    return sim_is_quorum(&voters, ~(1u << n->id));
 }
 
 /* --- Steps --- */
@@ -199,6 +238,18 @@ finish(struct sim *s)
     done(s->operator);
 }
 
+/* The leader removes a disconnected node without waiting for the others to copy its backlog files.
+ * The operator does that only if no message is lost. */
+static bool
+may_give_up_files(struct sim *s, const struct rlog_status *leader, uint32_t node)
+{
+    for (const struct rlog_peer_status *p = leader->peers; p < leader->peers + leader->peer_count;
+         p++)
+        if (p->id == node && p->is_connected)
+            return true;
+    return segments_give_up(s, &s->nodes[node]);
+}
+
 static void
 advance(struct sim *s)
 {
@@ -220,6 +271,10 @@ advance(struct sim *s)
     (void)snprintf(address, sizeof address, "node-%u:1", w->node);
     struct rlog *r = replica_rlog(leader->replica);
     rlog_get_status(r, &log);
+    /* A step before the leader can know of a loss could leave the voters without a quorum, as a loss
+     * directly after the step would. */
+    if (leader->unnoticed_losses != 0)
+        return;
     /* As in 'cluster add', an addition is complete only when the new node has the backlog files
      * too. */
     change.is_needed = w->is_removal
@@ -229,7 +284,7 @@ advance(struct sim *s)
     enum rlog_change_state state = rlog_change_next(&log, &now, index, &change, &next);
     if (state == RLOG_CHANGE_DONE)
         finish(s);
-    else if (state == RLOG_CHANGE_STEP)
+    else if (state == RLOG_CHANGE_STEP && (!w->is_removal || may_give_up_files(s, &log, w->node)))
         propose(s, leader, &next);
     else if (state == RLOG_CHANGE_LEADS &&
              replica_transfer(leader->replica, 0, sim_node_now_ms(s)) == ST_OK && !leader->is_dying)

@@ -76,7 +76,8 @@ static const struct mutant mutants[] = {
      * defects behind G8 (a busy loop), G11 (a read of the wrong union member) and G12
      * (excess traffic) have no visible effect on a cluster.
      * tests/unit/raft/test_guards.c tests all four. Breaking RETAIN only delays a follower, so
-     * its mutant is in tests/unit/raft/test_snapshots.c. */
+     * its mutant is in tests/unit/raft/test_snapshots.c. So is that of SNAPSHOT_ACK, which has an
+     * effect only if three of five machines crash during a restore. */
     {.name = "g1", .what = "replies to older terms are sent unchanged", .broken = BROKEN_G1},
     {.name = "g2",
      .what = "a leader changes the membership without a barrier of its own term",
@@ -152,6 +153,10 @@ static const struct mutant mutants[] = {
      .what = "a node with quarantined data skips the recovering state",
      .broken = BROKEN_REJOIN,
      .plan = PLAN_HALF_REJOINED},
+    {.name = "recovering-voter-counts",
+     .what = "a membership change counts a voter that may not vote",
+     .broken = BROKEN_ELECTABLE,
+     .needs_members = true},
     /* Node 3 misses the first election. Node 1 loses its volume and reaches only node 3. */
     {.name = "second-cluster",
      .what = "a majority of nodes without a history creates a cluster",
