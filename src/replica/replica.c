@@ -133,6 +133,28 @@ try_epoch(struct replica *r)
     r->last_submitted = r->epoch_index;
 }
 
+/* Fences a leader that was suspended or has lost contact with its quorum, and so may
+ * have been replaced. A fenced leader sends no output to clients until a new commit has
+ * confirmed its leadership (rule FENCED in docs/internals/raft.md). */
+static void
+check_fenced(struct replica *r, uint64_t now_ms)
+{
+    if (r->phase != PHASE_LEADING)
+        return;
+    bool is_late = now_ms - r->last_iteration_ms > r->election_ms / 2;
+    bool is_alone = rlog_may_be_suspected(r->rlog, now_ms);
+    if (!is_late && !is_alone)
+        return;
+    if (is_late || !r->is_fenced)
+        /* A batch that was created before the pause or loss of quorum does not prove
+         * that this node still leads. */
+        r->unfence_batch = 0;
+    if (!r->is_fenced)
+        replica_event(r, "leader.fenced", r->last_applied);
+    r->is_fenced = true;
+    broker_pause_output(r->broker, true);
+}
+
 static void
 begin_leading(struct replica *r)
 {
@@ -150,6 +172,9 @@ begin_leading(struct replica *r)
     r->time.sent_ms = 0;
     replica_event(r, "leader.serving", r->last_applied);
     leader_change_report(r);
+    /* The EPOCH record may have been committed before a suspension. An unfenced leader would
+     * then give its own gateway a lease, although it may have been replaced. */
+    check_fenced(r, r->now_ms);
     serving_begin_epoch(r);
     send_route(r);
 }
@@ -323,28 +348,6 @@ replica_close(struct replica *r)
     state_free(r->state);
     state_free(r->restore.old);
     mem_free(r);
-}
-
-/* Fences a leader that was suspended or has lost contact with its quorum, and so may
- * have been replaced. A fenced leader sends no output to clients until a new commit has
- * confirmed its leadership (rule FENCED in docs/internals/raft.md). */
-static void
-check_fenced(struct replica *r, uint64_t now_ms)
-{
-    if (r->phase != PHASE_LEADING)
-        return;
-    bool is_late = now_ms - r->last_iteration_ms > r->election_ms / 2;
-    bool is_alone = rlog_may_be_suspected(r->rlog, now_ms);
-    if (!is_late && !is_alone)
-        return;
-    if (is_late || !r->is_fenced)
-        /* A batch that was created before the pause or loss of quorum does not prove
-         * that this node still leads. */
-        r->unfence_batch = 0;
-    if (!r->is_fenced)
-        replica_event(r, "leader.fenced", r->last_applied);
-    r->is_fenced = true;
-    broker_pause_output(r->broker, true);
 }
 
 static void

@@ -67,6 +67,29 @@ END_TEST
 
 /* All delays and session timeouts use cluster time. It must never run ahead, however
  * often leadership changes, even if the same node is reelected. */
+START_TEST(a_leader_that_was_suspended_before_its_epoch_takes_no_lease)
+{
+    struct three t;
+    three_start(&t);
+    struct three_node *n = &t.nodes[0];
+    t.only_candidate = n->id;
+    /* The second entry is the barrier. */
+    for (int ms = 0; ms < 5000 && rlog_applied(replica_rlog(n->replica)) < 2; ms++)
+        three_run(&t, 1);
+    /* The commit of the EPOCH record now waits for the leader's own disk. */
+    n->is_disk_stopped = t.nodes[1].is_disk_stopped = true;
+    for (int ms = 0; ms < 5000 && n->replica->phase != PHASE_CLAIMED; ms++)
+        three_run(&t, 1);
+    ck_assert_int_eq(n->replica->phase, PHASE_CLAIMED);
+    t.now_ms += 5000;
+    replica_tick(n->replica, t.now_ms, three_node_wall(n));
+    memdisk_deliver(&n->disk, replica_rlog(n->replica), t.now_ms);
+    ck_assert_int_eq(n->replica->phase, PHASE_LEADING);
+    ck_assert_uint_le(replica_current_until_ms(n->replica), t.now_ms);
+    three_end(&t);
+}
+END_TEST
+
 START_TEST(cluster_time_never_runs_ahead_over_elections)
 {
     struct three t;
@@ -557,6 +580,7 @@ replica_suite(void)
     Suite *s = suite_create("replica");
     TCase *t = tcase_create("three");
     tcase_set_timeout(t, 60);
+    tcase_add_test(t, a_leader_that_was_suspended_before_its_epoch_takes_no_lease);
     tcase_add_test(t, cluster_time_never_runs_ahead_over_elections);
     tcase_add_test(t, a_follower_relates_an_entrys_timestamp_to_its_arrival);
     tcase_add_loop_test(t, cluster_time_advances_during_a_full_outage, 0, 2 * NODES);
