@@ -503,8 +503,8 @@ void rlog_tick_transfer(struct rlog *r);
  * in docs/internals/raft.md). */
 void rlog_tick_stall(struct rlog *r);
 /* Returns the connected voter that is best suited to lead, or 0 if there is none. It
- * prefers a voter that is not silent, then a healthy disk, and then the highest match index. If
- * `wanted` is not 0, only the node with that id is considered. */
+ * prefers a voter that is not silent, then one that is not recovering, then a healthy disk, and then
+ * the highest match index. If `wanted` is not 0, only the node with that id is considered. */
 uint64_t rlog_choose_target(const struct rlog *r, uint64_t wanted);
 
 /* Returns true if the peer has not replied to this leader for an election timeout. */

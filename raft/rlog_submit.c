@@ -230,7 +230,8 @@ rlog_choose_target(const struct rlog *r, uint64_t wanted)
             !can_take_over(r, s->id, &match))
             continue;
         const struct rlog_peer *p = rlog_peer_find_const(r, s->id);
-        unsigned rank = (rlog_is_silent(r, p) ? 0u : 2u) + rlog_has_healthy_disk(r, p);
+        unsigned rank = (rlog_is_silent(r, p) ? 0u : 4u) + (p->has_recovered ? 2u : 0u) +
+                        rlog_has_healthy_disk(r, p);
         if (best != 0 && (rank != best_rank ? rank < best_rank : match <= best_match))
             continue;
         best = s->id;

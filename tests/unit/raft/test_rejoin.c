@@ -281,6 +281,22 @@ START_TEST(a_removal_during_a_rejoin_leaves_voters_that_can_elect_a_leader)
 }
 END_TEST
 
+START_TEST(leadership_is_not_transferred_to_a_rejoining_node)
+{
+    struct rig *rig = rig_new(3);
+    start_all(rig);
+    struct rig_node *leader = rig_leader(rig, 5000);
+    uint64_t rejoining = (leader->id + (unsigned)_i) % 3 + 1;
+    rig->watch = drop_positions;
+    restart_empty(rig, rejoining);
+    rig_run(rig, 500);
+    ck_assert_int_eq(rlog_transfer(leader->r, 0, rig->now_ms), ST_OK);
+    rig_run(rig, 100);
+    ck_assert_int_eq(rig->nodes[6 - rejoining - leader->id].role, RLOG_LEADER);
+    rig_free(rig);
+}
+END_TEST
+
 static bool
 drop_all_positions(struct rig *rig, struct rig_frame *f)
 {
@@ -540,6 +556,7 @@ suite_rejoin(void)
     tcase_add_loop_test(t, any_node_can_rejoin_and_catch_up, 0, 2);
     tcase_add_test(t, a_removal_during_a_rejoin_leaves_voters_that_can_elect_a_leader);
     tcase_add_test(t, the_leader_learns_from_acknowledgements_that_a_voter_has_recovered);
+    tcase_add_loop_test(t, leadership_is_not_transferred_to_a_rejoining_node, 0, 2);
     tcase_add_test(t, two_rejoining_nodes_elect_no_leader);
     tcase_add_test(t, a_running_install_is_not_cancelled_when_the_log_is_closed);
     tcase_add_test(t, the_leader_resets_the_match_index_of_a_peer_that_lost_entries);
