@@ -223,6 +223,8 @@ struct cluster_sample {
     struct backup_status backup;
     uint32_t voters;
     uint32_t voters_connected;
+    /* On the leader, the connected voters that could not vote for a successor. Otherwise 0. */
+    uint32_t voters_recovering;
     uint32_t expiring_keys; /* The access keys that have just expired or will soon. */
     uint32_t node_count;
     struct node_sample nodes[LIMIT_PEERS];

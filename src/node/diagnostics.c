@@ -272,6 +272,7 @@ static void
 sample_peer(struct node *n,
             const struct replica_status *status,
             uint64_t now_ms,
+            struct cluster_sample *c,
             struct node_sample *f)
 {
     struct diagnostics *r = &n->diagnostics;
@@ -299,6 +300,7 @@ sample_peer(struct node *n,
     if (!f->is_connected || !status->is_serving)
         return;
     f->role = f->is_voter ? "follower" : "learner";
+    c->voters_recovering += f->is_voter && p->is_recovering;
     f->lag_entries = rlog_peer_lag(log, p);
     f->lag_ms = lag_ms(r, p->match_index, now_ms);
     f->health[HEALTH_DISK_FULL] = p->is_full;
@@ -336,7 +338,7 @@ scan_cluster(struct node *n, const struct replica_status *status, uint64_t now_m
             collect_health(n, f->health);
             collect_losses(n, f->health, &f->loss);
         } else {
-            sample_peer(n, status, now_ms, f);
+            sample_peer(n, status, now_ms, &c, f);
         }
         c.voters += f->is_voter;
         c.voters_connected += f->is_voter && f->is_connected;

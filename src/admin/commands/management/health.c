@@ -242,13 +242,14 @@ view_readiness(struct view *v)
     metrics_free(m);
 }
 
-/* A cluster of one node passes, as in RabbitMQ. */
+/* A cluster of one node passes, as in RabbitMQ. A recovering voter helps to commit, so it is missed
+ * only if the leader stops. */
 void
 view_quorum(struct view *v)
 {
     const struct cluster_sample *c = &v->monitor->cluster;
-    bool is_critical =
-        c->voters > 1 && own_sample(v)->is_voter && c->voters_connected <= c->voters / 2 + 1;
+    bool is_critical = c->voters > 1 && own_sample(v)->is_voter &&
+                       c->voters_connected - c->voters_recovering <= c->voters / 2 + 1;
     report(v, is_critical ? "the cluster has no quorum without this node" : NULL);
 }
 
