@@ -6,6 +6,8 @@
 #include "admin/registry.h"
 #include "base/json/json.h"
 
+/* Returns true if the cluster has exactly one queue, and the caller may see it. */
+bool command_has_only_queue(const struct command *command);
 /* Returns the queue named by --queue. Without that option, returns the queue that the
  * caller is logged in to, or else the cluster's only queue. On failure, sends an error
  * reply, frees the command and returns NULL. */

@@ -3,9 +3,11 @@
 // The server searches one state of one queue at a time. A place is { queue, state, filter }, which are the fields of
 // such a request.
 import { may, runCommand } from "./api.js";
+import { describeReason } from "./dead-letters.js";
 import { h } from "./dom.js";
-import { MESSAGE_ID, count, decoded, route, size } from "./format.js";
-import { queueLink, table } from "./parts.js";
+import { MESSAGE_ID, count, decoded, exactDate, route, sentence, size } from "./format.js";
+import { outcomeLabel } from "./outcomes.js";
+import { amount, queueLink, section, table } from "./parts.js";
 
 export const STATE_LABELS = {
   waiting: "Waiting",
@@ -96,14 +98,33 @@ const lookUp = (command, fields) =>
     return null;
   });
 
+/** Returns the server's text on how far back its records go as a sentence with local times. */
+const reachSentence = (text) =>
+  text && sentence(text.replace(/\d{4}-[\d-]+T[\d:.]+Z/g, (at) => exactDate(Date.parse(at))));
+
+/** Returns { outcomes, has_more, reach }, where `reach` is a result of reachSentence(). */
+async function findOutcomes(id, queue) {
+  try {
+    const reply = await runCommand("msg/history", { id, queue });
+    // For a message id in a cluster with one queue, the reply is the history of that message.
+    const outcomes = reply.outcomes ?? (reply.outcome ? [reply] : []);
+    return { outcomes, has_more: reply.has_more, reach: reachSentence(reply.reach) };
+  } catch (error) {
+    if (error.status !== 404 && error.status !== 400) throw error;
+    return { outcomes: [], reach: reachSentence(/.*: (the records of .*)\. For a message/.exec(error.message)?.[1]) };
+  }
+}
+
 /**
- * Returns { messages, isPartial, unlisted }. The messages have the text as their id, or else contain it. Without a
- * queue, the search covers those of the overview, and `unlisted` is the number of the others.
+ * Returns { messages, isPartial, unlisted } and the fields of findOutcomes(). The messages have the text as their id, or
+ * else contain it. Without a queue, they are from the queues of the overview, and `unlisted` is the number of the others.
  */
 export async function findMessages(text, queue) {
   if (MESSAGE_ID.test(text)) {
     const message = await lookUp(queue ? "msg/history" : "msg/inspect", { id: text.toLowerCase(), queue });
-    if (message) return { messages: [message] };
+    // Other copies of a topic's message may have finished.
+    if (message?.sequence) return { messages: [message], ...(await findOutcomes(text)) };
+    if (message?.state) return { messages: [message], outcomes: [] };
   }
   const { places, unlisted } = await (queue ? placesInQueue(queue) : placesInCluster());
   const { messages, next } = await searchPlaces(places, {
@@ -111,10 +132,40 @@ export async function findMessages(text, queue) {
     count: MAX_RESULTS,
     mayContinue: requestLimit(),
   });
-  return { messages, isPartial: Boolean(next), unlisted };
+  // The outcomes come last, so that a message which finishes during the search is not missed.
+  return { messages, isPartial: Boolean(next), unlisted, ...(await findOutcomes(text, queue)) };
 }
 
-/** Searches once. If exactly one message is found, the screen is replaced by that of the message. */
+/** Returns the message whose own screen tells all that a search has found, if there is one. */
+function soleResult({ messages, outcomes, isPartial, unlisted }) {
+  const [message] = messages;
+  if (messages.length === 0) return outcomes.length === 1 && !isPartial && !unlisted ? outcomes[0] : undefined;
+  // A dead letter's screen names the queue in which it failed.
+  const isItsDeath = ({ id, queue, outcome }) =>
+    id === outcomes[0].id && (id === message.id || queue === message.origin) && ["dead", "moved"].includes(outcome);
+  return messages.length === 1 && outcomes.every(isItsDeath) ? message : undefined;
+}
+
+function outcomeTable(outcomes) {
+  const outcomeOf = ({ id, queue, outcome, reason }) => [
+    h("a", { href: route("message", id, queue) }, outcomeLabel(outcome)),
+    reason && h("span.soft", ` ${describeReason(reason)}`),
+  ];
+  return table({
+    label: "Outcomes",
+    columns: [
+      { title: "Time", cell: (row) => exactDate(row.finished_ms) },
+      { title: "Queue", cell: (row) => queueLink(row.queue) },
+      { title: "Outcome", cell: outcomeOf },
+      { title: "Consumer", kind: "cut mid", cell: (row) => row.consumer ?? amount(null) },
+      { title: "Attempts", kind: "n mid", cell: (row) => amount(row.attempts) },
+    ],
+    rows: outcomes,
+    key: (row) => String(outcomes.indexOf(row)),
+  });
+}
+
+/** Searches once. If it has a sole result, the screen is replaced by that of the message. */
 export function findScreen(encoded, queue) {
   const text = decoded(encoded);
   const address = location.hash;
@@ -123,17 +174,20 @@ export function findScreen(encoded, queue) {
   async function load() {
     if (result) return result;
     result = await findMessages(text, queue);
-    const [only, second] = result.messages;
-    if (only && !second && location.hash === address) location.replace(route("message", only.id, only.queue));
+    const only = soleResult(result);
+    if (only && location.hash === address) location.replace(route("message", only.id, only.queue));
     return result;
   }
 
   const stateOf = ({ state, origin }) => (origin && state === "waiting" ? `From ${origin}` : STATE_LABELS[state]);
 
-  function view({ messages, isPartial, unlisted }) {
-    if (messages.length === 1) return h("h1", "Found 1 message");
-    const found =
-      messages.length === 0 ? "no message" : count(messages.length, "message") + (isPartial ? " so far" : "");
+  function view({ messages, isPartial, unlisted, outcomes, has_more, reach }) {
+    if (soleResult(result)) return h("h1", "Found 1 message");
+    const counts = [
+      messages.length > 0 && count(messages.length, "message") + (isPartial ? " so far" : ""),
+      outcomes.length > 0 && count(outcomes.length, "outcome"),
+    ];
+    const found = counts.filter(Boolean).join(" and ") || "no message";
     return h(
       "div.column",
       h("h1", `Found ${found}`),
@@ -141,9 +195,14 @@ export function findScreen(encoded, queue) {
       h(
         "p.intro",
         isPartial && "It has stopped before the end. The list on a queue's page can search all of its messages. ",
-        unlisted > 0 && `It omits the ${count(unlisted, "queue")} that the overview does not list. `,
-        "A finished message can be found only by its message id or job id, on its queue's page.",
+        unlisted > 0 &&
+          `It omits the unfinished messages of the ${count(unlisted, "queue")} that the overview does not list. `,
+        "A finished message is found only by its complete message id, or by the id that its publisher gave it. ",
+        reach,
       ),
+      outcomes.length > 0 &&
+        section("Outcomes", has_more && h("span.soft", "Older ones are not shown"), outcomeTable(outcomes)),
+      outcomes.length > 0 && messages.length > 0 && h("h2", "Still in a queue"),
       messages.length > 0 &&
         table({
           label: "Messages",

@@ -66,7 +66,7 @@ async function findMessage(id, queue) {
 
 /** Returns the outcome of a message with the state "gone". `known` is the last known data, if there is any. */
 async function findFinished(id, queue, known) {
-  if (!queue) throw new ApiError(404, "The message was not found. If it has finished, look it up on its queue's page.");
+  if (!queue) throw new ApiError(404, "The message was not found. If it has finished, search for its id.");
   const outcome = await runCommand("msg/history", { id, queue }).catch((error) => {
     if (!known || error.status !== 404) throw error;
   });

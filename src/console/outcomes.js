@@ -17,6 +17,7 @@ export const outcomeDetails = (message) =>
   detailList([
     ["Finished", date(message.finished_ms)],
     ["Job id", message.job_id],
+    ["Publisher's id", message.publisher_id],
     ["Attempts", message.attempts],
     ["Consumer", message.consumer],
     ["Duration", handlerTime(message)],

@@ -91,8 +91,9 @@ export function openFindJobDialog(queue) {
     try {
       location.hash = route("message", (await runCommand("job/show", { queue, job })).id, queue);
     } catch (error) {
-      // The id of a framework's task is not a job id, but is part of the message.
-      if (error.status !== 404 || (await findMessages(job, queue)).messages.length === 0) throw error;
+      // The id of a framework's task is not a job id.
+      const found = error.status === 404 && (await findMessages(job, queue));
+      if (!found || found.messages.length + found.outcomes.length === 0) throw error;
       location.hash = route("find", job, queue);
     }
   }

@@ -8,6 +8,7 @@
 
 #define FIRST_FLAG 0x8000u /* The flag of the first property. The others follow downwards. */
 #define HAS_COPIES 0x80u   /* In the first byte of a block. */
+#define HAS_ID     0x80u   /* In the byte of the reason. */
 
 static const struct {
     uint8_t width; /* Of a number, or 0. */
@@ -23,20 +24,35 @@ static const struct {
     [AMQP091_PROPERTY_TIMESTAMP] = {.width = 8},
 };
 
+/* Every message passes through this function several times, so it does without a struct reader. */
+static inline bool
+split_properties(struct slice encoded, struct slice values[AMQP091_PROPERTY_COUNT])
+{
+    if (encoded.size < 2)
+        return false;
+    const unsigned flags = (unsigned)amqp091_number_of(slice_of(encoded.data, 2));
+    struct slice rest = slice_after(encoded, 2);
+#pragma GCC unroll 16
+    for (unsigned id = 0; id < AMQP091_PROPERTY_COUNT; id++) {
+        values[id] = slice_of(NULL, 0);
+        if ((flags & FIRST_FLAG >> id) == 0)
+            continue;
+        size_t prefix = properties[id].width > 0 ? 0 : id == AMQP091_PROPERTY_HEADERS ? 4 : 1;
+        if (prefix > rest.size)
+            return false;
+        size_t size = properties[id].width + amqp091_number_of(slice_of(rest.data, prefix));
+        if (size > rest.size - prefix)
+            return false;
+        values[id] = slice_of(rest.data + prefix, size);
+        rest = slice_after(rest, prefix + size);
+    }
+    return rest.size == 0 && (uint16_t)(flags << AMQP091_PROPERTY_COUNT) == 0;
+}
+
 bool
 amqp091_properties_read(struct slice encoded, struct amqp091_properties *ret)
 {
-    struct reader r = reader_of(encoded);
-    uint16_t flags = (uint16_t)amqp091_read_number(&r, 2);
-    memset(ret, 0, sizeof *ret);
-    for (unsigned id = 0; flags != 0 && id < AMQP091_PROPERTY_COUNT; id++) {
-        if (flags & FIRST_FLAG)
-            ret->values[id] = properties[id].width > 0
-                                  ? read_slice(&r, properties[id].width)
-                                  : amqp091_read_sized(&r, id == AMQP091_PROPERTY_HEADERS ? 4 : 1);
-        flags = (uint16_t)(flags << 1);
-    }
-    if (flags == 0 && reader_done(&r))
+    if (split_properties(encoded, ret->values))
         return true;
     memset(ret, 0, sizeof *ret);
     return false;
@@ -105,8 +121,11 @@ amqp091_block_read(struct slice stored)
     block.exchange = amqp091_read_sized(&r, 1);
     block.routing_key = amqp091_read_sized(&r, 1);
     if (block.is_forwarded) {
-        block.reason = read_u8(&r);
+        uint8_t reason = read_u8(&r);
+        block.reason = reason & (uint8_t)~HAS_ID;
         block.origin = amqp091_read_sized(&r, 1);
+        if (reason & HAS_ID)
+            block.publisher_id = amqp091_read_sized(&r, 1);
     }
     if (first & HAS_COPIES) {
         block.cc = amqp091_read_sized(&r, 4);
@@ -137,6 +156,7 @@ amqp091_block_size(const struct amqp091_block *block)
 {
     return 3 + block->exchange.size + block->routing_key.size + block->properties.size +
            (block->is_forwarded ? 2 + block->origin.size : 0) +
+           (block->publisher_id.size > 0 ? 1 + block->publisher_id.size : 0) +
            (amqp091_block_has_copies(block) ? 8 + block->cc.size + block->bcc.size : 0);
 }
 
@@ -160,15 +180,21 @@ amqp091_block_write(uint8_t *out, const struct amqp091_block *block)
            block->routing_key.size <= AMQP091_SHORT_BYTES &&
            block->origin.size <= AMQP091_SHORT_BYTES);
     bool has_copies = amqp091_block_has_copies(block);
+    bool has_id = block->publisher_id.size > 0;
+    assert(block->publisher_id.size <= AMQP091_SHORT_BYTES && (block->is_forwarded || !has_id));
     *out++ = (uint8_t)((has_copies ? HAS_COPIES : 0) + block->is_forwarded + block->trail_count);
     *out++ = (uint8_t)block->exchange.size;
     out = copy(out, block->exchange);
     *out++ = (uint8_t)block->routing_key.size;
     out = copy(out, block->routing_key);
     if (block->is_forwarded) {
-        *out++ = block->reason;
+        *out++ = (uint8_t)(block->reason | (has_id ? HAS_ID : 0));
         *out++ = (uint8_t)block->origin.size;
         out = copy(out, block->origin);
+    }
+    if (has_id) {
+        *out++ = (uint8_t)block->publisher_id.size;
+        out = copy(out, block->publisher_id);
     }
     if (has_copies)
         out = copy_keys(copy_keys(out, block->cc), block->bcc);

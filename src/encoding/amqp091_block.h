@@ -7,7 +7,9 @@
  *             128 is added if the message has further routing keys.
  *   u8        size of the exchange's name as the client knows it, followed by the name
  *   u8        size of the routing key, followed by the key
- *   u8, u8    only if forwarded: `reason`, and the size of `origin`, followed by that name
+ *   u8, u8    only if forwarded: `reason`, and the size of `origin`, followed by that name.
+ *             128 is added to `reason` if the next field is present.
+ *   u8        the size of `publisher_id`, followed by that id
  *   u32, u32  only with further routing keys: the sizes of `cc` and `bcc`, each followed by its keys
  *   the rest  the property flags and the properties, as in a content header frame
  *
@@ -60,6 +62,9 @@ struct amqp091_block {
      * dead_reason for which it did (queue/message/origin.h). */
     struct slice origin;
     uint8_t reason;
+    /* With is_forwarded, the id of an original that another protocol has published, or empty
+     * (encoding/publisher_id.h). */
+    struct slice publisher_id;
 };
 
 /* Splits encoded properties in constant time, without inspecting the headers. Returns false, with

@@ -28,6 +28,8 @@ bool amqp_sections_read(struct slice message, struct amqp_sections *ret) MUST_US
 #define AMQP_CONTENT_TYPE_NAME    "content-type"
 #define AMQP_CORRELATION_ID_FIELD 5
 
+#define AMQP_DEDUP_ID_NAME "x-opt-dedup-id" /* A message annotation. */
+
 #define AMQP_DEFAULT_PRIORITY 4
 /* A queue priority is this number minus the AMQP priority. The scales run in opposite
  * directions: the highest AMQP priority and the lowest queue priority are delivered

@@ -1,4 +1,4 @@
-/* Validates and measures JSON attributes in one pass. */
+/* Encodes JSON attributes, and validates and measures them in one pass. */
 #include "encoding/json_attributes.h"
 
 #include "base/json/json_walk.h"
@@ -9,6 +9,15 @@
  * max-message-bytes is at least the size of that JSON text divided by this number, so
  * that padding cannot evade the limit. */
 #define ATTRIBUTE_TEXT_PER_BYTE 8
+
+void
+json_attributes_put(struct bytes *out, const struct json_attributes *attributes)
+{
+    bytes_put_slice(out, attributes->object);
+    bytes_put_slice(out, attributes->dedup);
+    bytes_put_u8(out, (uint8_t)attributes->dedup.size);
+    bytes_put_u8(out, 0);
+}
 
 bool
 json_attributes_measure(struct slice text, size_t *ret_bytes)

@@ -2,8 +2,9 @@
  * the decoder checks every size. */
 #include "encoding/sqs_block.h"
 
-#define MD5_BYTES      16
-#define HAS_SNS_FIELDS 0x8000u
+#define MD5_BYTES        16
+#define HAS_SNS_FIELDS   0x8000u
+#define HAS_PUBLISHER_ID 0x4000u
 
 void
 sqs_block_put(const struct sqs_block *sqs_block, struct bytes *out)
@@ -16,8 +17,14 @@ sqs_block_put(const struct sqs_block *sqs_block, struct bytes *out)
     bytes_put_u8(out, (uint8_t)sqs_block->dedup.size);
     bytes_put_slice(out, sqs_block->dedup);
     bool has_sns_fields = sqs_block->region.size > 0;
-    bytes_put_u16(out, (uint16_t)(sqs_block->trace.size | (has_sns_fields ? HAS_SNS_FIELDS : 0)));
+    bool has_id = sqs_block->publisher_id.size > 0;
+    bytes_put_u16(out, (uint16_t)(sqs_block->trace.size | (has_sns_fields ? HAS_SNS_FIELDS : 0) |
+                                  (has_id ? HAS_PUBLISHER_ID : 0)));
     bytes_put_slice(out, sqs_block->trace);
+    if (has_id) {
+        bytes_put_u8(out, (uint8_t)sqs_block->publisher_id.size);
+        bytes_put_slice(out, sqs_block->publisher_id);
+    }
     if (has_sns_fields) {
         bytes_put_u8(out, (uint8_t)sqs_block->region.size);
         bytes_put_slice(out, sqs_block->region);
@@ -36,7 +43,9 @@ sqs_block_read(struct slice block, struct sqs_block *ret_sqs_block)
     sqs_block.sender = read_slice(&r, read_u8(&r));
     sqs_block.dedup = read_slice(&r, read_u8(&r));
     unsigned trace_size = read_u16(&r);
-    sqs_block.trace = read_slice(&r, trace_size & ~HAS_SNS_FIELDS);
+    sqs_block.trace = read_slice(&r, trace_size & ~(HAS_SNS_FIELDS | HAS_PUBLISHER_ID));
+    if ((trace_size & HAS_PUBLISHER_ID) != 0)
+        sqs_block.publisher_id = read_slice(&r, read_u8(&r));
     if ((trace_size & HAS_SNS_FIELDS) != 0) {
         sqs_block.region = read_slice(&r, read_u8(&r));
         sqs_block.subject = read_slice(&r, read_u16(&r));

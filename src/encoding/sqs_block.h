@@ -11,7 +11,9 @@
  *   u8        size of the sender's access key id, followed by the id
  *   u8        size of MessageDeduplicationId (0 if absent), followed by the id
  *   u16       size of AWSTraceHeader (0 if absent), followed by its text. The size has its
- *             highest bit set if the message was published through SNS.
+ *             highest bit set if the message was published through SNS, and its next bit if the
+ *             message has a publisher's id.
+ *   u8        only with that bit: size of the publisher's id, followed by the id
  *   u8        only for SNS: size of the publisher's region, followed by the region
  *   u16       only for SNS: size of the Subject (0 if absent), followed by its text
  *   u8        number of message attributes
@@ -40,8 +42,9 @@ struct sqs_block {
     struct slice sender;
     struct slice dedup;
     struct slice trace;
-    struct slice region;  /* Empty unless the message was published through SNS. */
-    struct slice subject; /* The Subject of SNS. It is stored only together with a region. */
+    struct slice publisher_id; /* See encoding/publisher_id.h. It may be empty. */
+    struct slice region;       /* Empty unless the message was published through SNS. */
+    struct slice subject;      /* The Subject of SNS. It is stored only together with a region. */
     uint8_t count;
     struct slice attributes;
 };

@@ -11,6 +11,7 @@
 #include "base/text/text.h"
 #include "encoding/amqp091_block.h"
 #include "encoding/amqp_sections.h"
+#include "encoding/json_attributes.h"
 #include "encoding/smq_block.h"
 #include "encoding/sqs_block.h"
 #include "filter/scalar.h"
@@ -394,7 +395,7 @@ fields_of_attributes(struct filter_view *view)
     if (source->body_type == BODY_AMQP)
         add_amqp_properties(&d, source->body);
     else if (source->attributes_kind == ATTRIBUTES_JSON)
-        (void)add_object(&d, source->attributes);
+        (void)add_object(&d, json_attributes_read(source->attributes).object);
     else if (source->attributes_kind == ATTRIBUTES_SQS)
         add_sqs_attributes(&d, source->attributes);
     else if (source->attributes_kind == ATTRIBUTES_SMQ)

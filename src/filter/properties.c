@@ -9,6 +9,7 @@
 #include "base/text/text.h"
 #include "encoding/amqp091_block.h"
 #include "encoding/amqp_sections.h"
+#include "encoding/json_attributes.h"
 #include "encoding/smq_block.h"
 #include "encoding/sqs_block.h"
 #include "filter/fields.h"
@@ -221,7 +222,7 @@ decode_entries(struct filter_view *view, struct properties *p)
     }
     (void)view_spend(view, source->attributes.size);
     if (source->attributes_kind == ATTRIBUTES_JSON)
-        add_json(p, source->attributes);
+        add_json(p, json_attributes_read(source->attributes).object);
     else if (source->attributes_kind == ATTRIBUTES_SQS)
         add_sqs(p, source->attributes);
     else if (source->attributes_kind == ATTRIBUTES_SMQ)

@@ -2,7 +2,7 @@
 // them is slow. Each test creates its own queues, and verifies the effect of a button with holdfastctl or a client.
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, it } from "node:test";
-import { closeAll, connect, consume, openChannel, publish } from "../e2e/amqp091/support.mjs";
+import { closeAll, connect, consume, get, openChannel, publish } from "../e2e/amqp091/support.mjs";
 import { Cluster, until } from "../e2e/lib/harness.mjs";
 import { Tab, WAIT_MS, isFull, launch } from "./browser.mjs";
 import { Queue, runSnippet } from "./clients.mjs";
@@ -146,6 +146,9 @@ describe("the console", () => {
     await page.getByLabel("Look up an id").fill(id);
     await tab.sees(/Attempts 1 Consumer \S+ Duration \d/);
     await tab.examineIfFull("message-finished");
+    await tab.visit("queue/demo", "Recent outcomes");
+    await tab.search(id);
+    await tab.sees("The message has left the queue: acknowledged");
     await tab.visit("queue/demo", "Recent outcomes");
 
     await tab.click("Delete this queue");
@@ -395,6 +398,31 @@ describe("the console", () => {
     await tab.search("no such text");
     await tab.sees("Found no message");
     ctl("queue", "delete", "haystack", "--yes");
+  });
+
+  it("finds a finished message by its publisher's id, with each queue that it has passed", async () => {
+    const channel = await openChannel(await connect(cluster.info.nodes[0].amqp));
+    const via = (queue) => ({ deadLetterExchange: "", deadLetterRoutingKey: queue });
+    await channel.assertQueue("charges", via("charges-retry"));
+    await channel.assertQueue("charges-retry", { messageTtl: 100, ...via("charges") });
+    await publish(channel, "", "charges", "x", { messageId: "order-1234" });
+    channel.reject(await get(channel, "charges", {}), false);
+    channel.ack(await get(channel, "charges", {}));
+    await publish(channel, "", "charges", "x", { messageId: "order-1235" });
+    channel.ack(await get(channel, "charges", {}));
+    await channel.close();
+    await until(() => ctl("msg", "history", "order-1235"));
+    await tab.search("order-1234");
+    await tab.sees(/Found 5 outcomes.* charges Dead-lettered.* charges-retry Dead-lettered.* charges Acknowledged/);
+    await tab.examine("find-finished");
+    await tab.search("order-1235");
+    await tab.sees(/left the queue: acknowledged.* Publisher's id order-1235 Attempts 1 Consumer \S+/);
+    await tab.examineIfFull("find-one-finished");
+    await tab.search("order-1236");
+    await tab.sees(/Found no message.* The records of finished messages reach back to \d+ \w+ \d{4}/);
+    await tab.examineIfFull("find-nothing");
+    await closeAll();
+    for (const queue of ["charges", "charges-retry"]) ctl("queue", "delete", queue, "--yes");
   });
 
   it("retries one message or all of them now", async () => {

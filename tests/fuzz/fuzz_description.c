@@ -24,6 +24,24 @@ check_description(const struct description *d)
     }
 }
 
+static void
+check_publisher_id(const struct blob *blob, const struct message_fields *f)
+{
+    uint8_t buffer[PUBLISHER_ID_BYTES];
+    uint8_t other[PUBLISHER_ID_BYTES];
+    struct publisher_id_source source = {
+        .body = slice_of(blob->data, f->body_size),
+        .attributes = slice_of(blob->data + f->body_size, f->attributes_size),
+        .body_type = f->type,
+        .attributes_kind =
+            f->attributes_kind == ATTRIBUTES_NONE ? ATTRIBUTES_JSON : f->attributes_kind,
+    };
+    const struct slice id = publisher_id_choose(&source, buffer);
+    require(id.size <= PUBLISHER_ID_BYTES && utf8_is_valid(id));
+    require(slice_equal(publisher_id_text(id, other), id));
+    require(utf8_is_valid(description_task_id(source.body, buffer)));
+}
+
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -48,6 +66,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     description_init(&d, &(struct uuid){{0}}, blob, &fields);
     check_description(&d);
     description_fini(&d);
+    check_publisher_id(blob, &fields);
     blob_put(blob);
     bytes_fini(&stored);
     return 0;

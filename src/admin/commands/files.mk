@@ -25,6 +25,7 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/diagnostics.c \
 	src/admin/commands/messages/dlq.c \
 	src/admin/commands/exchange.c \
+	src/admin/commands/messages/finished.c src/admin/commands/messages/finished.h \
 	src/admin/commands/messages/forwarded.c src/admin/commands/messages/forwarded.h \
 	src/admin/commands/fence.c \
 	src/admin/commands/import.c \

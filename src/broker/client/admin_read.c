@@ -8,6 +8,7 @@
 #include "broker/operator/match.h"
 #include "broker/operator/stats.h"
 #include "broker/operator/stats_query.h"
+#include "encoding/json_attributes.h"
 #include "protocol/content/description.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
@@ -60,6 +61,12 @@ view_of(const struct message *m)
         .fields = m->fields,
         .is_damaged = m->is_damaged,
     };
+    /* The size that a client sees must not include a stored deduplication id. */
+    if (m->fields.attributes_kind == ATTRIBUTES_JSON) {
+        size_t size = json_attributes_read(message_attributes(m)).object.size;
+        view.fields.attributes_size = (uint32_t)size;
+        view.fields.attributes_kind = size > 0 ? ATTRIBUTES_JSON : ATTRIBUTES_NONE;
+    }
     /* A message with a job id can be rescheduled, which changes only its ready time. */
     if (m->fields.job_size > 0) {
         uint64_t delay_ms = excess_u64(m->ready_ms, m->fields.received_ms);

@@ -6,6 +6,7 @@
 #include "protocol/content/cost.h"
 #include "protocol/content/description.h"
 #include "queue/message/message_history.h"
+#include "queue/message/outcomes.h"
 
 #include <string.h>
 
@@ -34,10 +35,12 @@ static bool
 has_text(const struct message *m, const struct description *d, struct slice text)
 {
     char id[UUID_TEXT_SIZE + 1] = "";
+    uint8_t buffer[PUBLISHER_ID_BYTES];
     uuid_format(&m->id, id);
     return (text.size >= ID_PART_MIN && slice_contains(slice_from_text(id), text)) ||
            slice_contains(message_key(m), text) ||
            (m->fields.job_size > 0 && slice_contains(job_id_text(message_job_id(m)), text)) ||
+           slice_equal(outcome_publisher_id(m, buffer), text) ||
            slice_contains(msg_history_text(m), text) || description_contains(d, text);
 }
 

@@ -17,6 +17,7 @@
 #include "queue/forward_fields.h"
 #include "queue/message/message_source.h"
 #include "queue/message/origin.h"
+#include "queue/message/outcomes.h"
 #include "queue/metadata.h"
 #include "queue/snapshot/digest.h"
 #include "rpc/declaration.h"
@@ -334,6 +335,7 @@ successor_admit(struct broker *b,
     if (!successor_is_wanted(m) ||
         !forward_target_get(q->name, metadata_slice(q->metadata), &target))
         return SUCCESSOR_NONE;
+    uint8_t publisher_id[PUBLISHER_ID_BYTES];
     struct forwarding forwarding = {&m->id,
                                     m->body,
                                     &m->fields,
@@ -343,7 +345,8 @@ successor_admit(struct broker *b,
                                     .was_moved = m->delivery.renewed_secs != 0,
                                     .has_new_key = target.has_key,
                                     .origin = slice_from_text(q->name),
-                                    .is_returned = origin_is_returned(m)};
+                                    .is_returned = origin_is_returned(m),
+                                    .publisher_id = outcome_publisher_id(m, publisher_id)};
     bool is_repeated = forwarding_is_repeated(&forwarding);
     bool is_by_names = target.exchange.size == 0 && forwarding_has_copies(&forwarding);
     struct survey survey = {b,

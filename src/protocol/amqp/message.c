@@ -104,7 +104,7 @@ read_annotations(const struct amqp_options *options,
             uint64_t from_ms = is_time ? options->wall_ms_cb(options->context) : 0;
             if (!read_delay(&value, from_ms, publish))
                 return DELAY_ERROR;
-        } else if (amqp_is_text(&key, "x-opt-dedup-id")) {
+        } else if (amqp_is_text(&key, AMQP_DEDUP_ID_NAME)) {
             if (!is_dedup_id(&value))
                 return AMQP_ERROR_OF("invalid-field",
                                      "x-opt-dedup-id must be a string, binary or UUID "

@@ -10,6 +10,7 @@
 #include "base/text/text.h"
 #include "encoding/amqp091_block.h"
 #include "encoding/amqp_sections.h"
+#include "encoding/json_attributes.h"
 #include "encoding/smq_block.h"
 #include "encoding/sqs_block.h"
 #include "protocol/content/notification.h"
@@ -438,6 +439,8 @@ read_published(struct content *c,
         .key = slice_of(message->data + fields->body_size, fields->key_size),
     };
     struct slice block = slice_of(c->key.data + c->key.size, fields->attributes_size);
+    if (fields->attributes_kind == ATTRIBUTES_JSON)
+        block = json_attributes_read(block).object;
     if (fields->type == BODY_AMQP)
         read_amqp(c, c->body);
     else if (fields->attributes_kind == own)

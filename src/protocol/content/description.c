@@ -145,18 +145,36 @@ shorten(struct slice value)
     return utf8_prefix(slice_of(value.data, size), LIMIT_MESSAGE_NAME_BYTES);
 }
 
+/* Returns the text of the attribute that has the earliest of the names, or an empty slice. */
 static struct slice
-find_name(const struct description *d)
+find_first(const struct description *d, const char *const *names, size_t count)
 {
-    for (size_t i = 0; i < sizeof NAME_ATTRIBUTES / sizeof *NAME_ATTRIBUTES; i++) {
-        const struct slice name = slice_from_text(NAME_ATTRIBUTES[i]);
+    for (size_t i = 0; i < count; i++) {
+        const struct slice name = slice_from_text(names[i]);
         for (size_t j = 0; j < d->attribute_count; j++) {
             const struct attribute *a = &d->attributes[j];
             if (a->type == ATTRIBUTE_TEXT && a->value.size > 0 && slice_equal(a->name, name))
-                return shorten(a->value);
+                return a->value;
         }
     }
     return slice_of(NULL, 0);
+}
+
+struct slice
+description_task_id(struct slice body, uint8_t buffer[PUBLISHER_ID_BYTES])
+{
+    /* Version 1 of Celery's protocol has no header with the id. */
+    static const char *const names[] = {CELERY_ID_NAME, "correlation_id"};
+    struct description d = {.body = body};
+    add_celery_envelope(&d);
+    d.attributes = (const void *)d.all.data;
+    d.attribute_count = d.all.size / sizeof *d.attributes;
+    struct slice id =
+        publisher_id_text(find_first(&d, names, sizeof names / sizeof *names), buffer);
+    if (id.size > 0)
+        id.data = memmove(buffer, id.data, id.size);
+    description_fini(&d);
+    return id;
 }
 
 void
@@ -194,7 +212,8 @@ description_init(struct description *d,
     d->label_count = (size_t)(labels.kind.size > 0) + (labels.subject.size > 0);
     d->attributes = (const void *)d->all.data;
     d->attribute_count = d->all.size / sizeof *d->attributes;
-    d->name = find_name(d);
+    d->name =
+        shorten(find_first(d, NAME_ATTRIBUTES, sizeof NAME_ATTRIBUTES / sizeof *NAME_ATTRIBUTES));
 }
 
 void

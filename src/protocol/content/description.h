@@ -8,6 +8,7 @@
 #ifndef HF_PROTOCOL_CONTENT_DESCRIPTION_H
 #define HF_PROTOCOL_CONTENT_DESCRIPTION_H
 
+#include "encoding/publisher_id.h"
 #include "protocol/content/content.h"
 
 /* The slices point into the stored message or into the description, which must not be copied. */
@@ -39,6 +40,10 @@ void description_init(struct description *d,
                       const struct message_fields *fields);
 /* Frees the memory of a description. Accepts a zeroed one. */
 void description_fini(struct description *d);
+
+/* If a body is a task as Celery sends it over SQS, stores the publisher_id_text() of the task's id
+ * in `buffer` and returns it. Otherwise returns an empty slice. */
+struct slice description_task_id(struct slice body, uint8_t buffer[PUBLISHER_ID_BYTES]);
 
 /* Returns true if an attribute before the one at this index has the same name. */
 bool description_is_hidden(const struct description *d, size_t index);

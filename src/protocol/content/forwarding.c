@@ -145,6 +145,10 @@ forwarding_build(struct forwarding *f,
                                         .trail_count = (uint8_t)f->trail.count,
                                         .origin = f->origin,
                                         .reason = (uint8_t)f->reason};
+        /* A conversion loses some ids, and adds a message id that the publisher does not know. */
+        if (f->fields->attributes_kind != ATTRIBUTES_AMQP091 || f->fields->type == BODY_AMQP ||
+            old.publisher_id.size > 0)
+            address.publisher_id = f->publisher_id;
         if (!f->has_new_key) {
             address.cc = old.cc;
             address.bcc = old.bcc;

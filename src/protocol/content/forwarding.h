@@ -22,6 +22,7 @@ struct forwarding {
     bool has_new_key;    /* If set, the new message loses the further routing keys. */
     struct slice origin; /* The stored name of the queue. */
     bool is_returned;    /* See queue/message/origin.h. */
+    struct slice publisher_id; /* See encoding/publisher_id.h. It may be empty. */
     /* The results of forwarding_build(). */
     struct amqp091_trail trail;
     size_t history_bytes; /* The size of the headers that forwarding has added. */

@@ -6,6 +6,7 @@
 #include "protocol/sqs/outgoing.h"
 
 #include "base/text/text.h"
+#include "protocol/content/description.h"
 
 /* Returns the body in JSON-escaped form, which may be borrowed from `scratch`. */
 static struct slice
@@ -30,6 +31,11 @@ outgoing_fill(const struct outgoing *m,
     struct sqs_block block = m->block;
     uint8_t digest[SHA256_BYTES];
     uint8_t hex[2 * SHA256_BYTES];
+    uint8_t task_id[PUBLISHER_ID_BYTES];
+    /* A deduplication id that is derived from the body is not known to the publisher. */
+    block.publisher_id = description_task_id(m->body, task_id);
+    if (block.publisher_id.size == 0)
+        block.publisher_id = block.dedup;
     send->is_body_dedup = block.dedup.data == NULL && m->is_fifo;
     if (send->is_body_dedup) {
         hash_sha256(tools->hasher, m->body, digest);

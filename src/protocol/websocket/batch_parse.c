@@ -72,8 +72,6 @@ read_attributes(struct entry_parser *e)
         e->parts.attributes = publish_read_attributes(text, &e->counted_bytes, &e->code);
     else
         code_add(&e->code, FAILURE_ATTRIBUTES);
-    if (e->parts.attributes.size > 0)
-        e->publish->fields.attributes_kind = ATTRIBUTES_JSON;
 }
 
 /* Reads the optional text fields of an entry. The kind and the subject are validated
@@ -148,7 +146,7 @@ read_publish(struct reader *in, uint64_t forgotten, struct client_batch *batch, 
         code_add(&e.code, FAILURE_BODY_SIZE);
     publish->counted_bytes = (uint32_t)e.counted_bytes;
     batch->entries[i].parser_code = e.code;
-    return e.code != 0 || in->bad || publish_set_parts(publish, &e.parts);
+    return e.code != 0 || in->bad || publish_store(publish, &e.parts);
 }
 
 /* Reads `count` entries into new requests, and appends those to `requests`. Returns false if memory

@@ -74,6 +74,10 @@ bool publish_is_valid_key(struct slice key, bool is_extended);
  * slice. Adds the bytes that count towards the message's size to *counted_bytes. */
 struct slice publish_read_attributes(struct slice text, size_t *counted_bytes, uint16_t *code);
 
+/* Works like publish_set_parts(), and sets the kind of the attributes. Stores the deduplication id
+ * with them, because the queue may forget it before the message finishes. */
+bool publish_store(struct publish_fields *publish, const struct publish_parts *parts) MUST_USE;
+
 /* Reads the fields of a redrive command in p->object and adds any failure to *code.
  * Always returns true. */
 bool request_read_redrive(struct request_parser *p, struct request *r, uint16_t *code);

@@ -217,6 +217,23 @@ publish_read_attributes(struct slice text, size_t *counted_bytes, uint16_t *code
     return is_valid && size > 0 ? text : slice_of(NULL, 0);
 }
 
+bool
+publish_store(struct publish_fields *publish, const struct publish_parts *parts)
+{
+    bool keeps_dedup = parts->dedup.size > 0 && parts->job.size == 0;
+    if (keeps_dedup || parts->attributes.size > 0)
+        publish->fields.attributes_kind = ATTRIBUTES_JSON;
+    if (!keeps_dedup)
+        return publish_set_parts(publish, parts);
+    struct bytes attributes = {0};
+    struct publish_parts stored = *parts;
+    json_attributes_put(&attributes, &(struct json_attributes){parts->attributes, parts->dedup});
+    stored.attributes = slice_of(attributes.data, attributes.size);
+    bool has_memory = publish_set_parts(publish, &stored);
+    bytes_fini(&attributes);
+    return has_memory;
+}
+
 /* Copies a label (a message's kind or subject) to `buffer`. Returns LABEL_BAD for an
  * invalid label instead of failing the request, because labels are checked only if the
  * message is published to a topic. */
@@ -321,12 +338,10 @@ read_fields(struct request_parser *p,
         code_add(code, FAILURE_ATTRIBUTES);
     else if (m->attributes != NULL)
         parts.attributes = publish_read_attributes(m->attributes->value, &counted_bytes, code);
-    if (parts.attributes.size > 0)
-        f.fields.attributes_kind = ATTRIBUTES_JSON;
     if (!read_body(p, m->body, f.fields.type, &parts.body, &counted_bytes, code))
         return false;
     set_counted_bytes(source, &f, counted_bytes, code);
-    if (*code == 0 && !publish_set_parts(&f, &parts))
+    if (*code == 0 && !publish_store(&f, &parts))
         return false;
     *out = f;
     return true;

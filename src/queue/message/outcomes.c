@@ -26,14 +26,16 @@
 #ifndef BUDGET_MIN_BYTES /* The model test lowers it. */
 #define BUDGET_MIN_BYTES (256u << 10)
 #endif
-#define CHUNK_MIN_BYTES 192
-#define CHUNK_MAX_BYTES 4096
-#define MALLOC_BYTES    24 /* The allocator's overhead for each object. */
-#define TEXT_SIZE_BYTES 2
+#define CHUNK_MIN_BYTES  192
+#define CHUNK_MAX_BYTES  4096
+#define MALLOC_BYTES     24 /* The allocator's overhead for each object. */
+#define TEXT_SIZE_BYTES  2
 /* A new text is compared with those of this many preceding rows. */
-#define SHARING_ROWS    8
-#define FLAG_VOLATILE   0x80u
-#define TOMBSTONE_BYTES ((size_t)2 * JOB_HASH_BYTES)
+#define SHARING_ROWS     8
+#define FLAG_VOLATILE    0x80u
+#define FLAG_OTHER_ID    0x40u /* The row has a publisher's id, but is not the outcome of a job id. */
+#define DEAD_REASON_MASK 0x3fu
+#define TOMBSTONE_BYTES  ((size_t)2 * JOB_HASH_BYTES)
 
 /* See choose_victim(). */
 #define SMALL_SHARE_BYTES (256u << 10)
@@ -43,12 +45,14 @@
 /* The offsets of a row's fields, which follow the message id. */
 enum {
     ROW_REMOVAL = UUID_SIZE,
-    ROW_FLAGS = 17, /* The dead reason and FLAG_VOLATILE. The time follows in 48 bits. */
+    ROW_FLAGS = 17, /* The dead reason and the flags. The time follows in 48 bits. */
     ROW_DURATION = 24,
     ROW_ATTEMPTS = 28,
     ROW_TEXTS = 32,
     ROW_BYTES = ROW_TEXTS + 2 * OUTCOME_TEXTS,
 };
+
+_Static_assert(PUBLISHER_ID_BYTES <= LIMIT_REASON_BYTES, "an id must fit in a text");
 
 struct outcome_chunk {
     struct outcome_chunk *older;
@@ -98,18 +102,26 @@ text_at(const struct outcome_chunk *c, uint16_t distance)
     return distance == 0 ? slice_of(NULL, 0) : slice_of(at + TEXT_SIZE_BYTES, get_u16(at));
 }
 
+static struct slice
+row_job_id(const struct outcome_chunk *c, const uint8_t *row)
+{
+    return text_at(c,
+                   row[ROW_FLAGS] & FLAG_OTHER_ID ? 0 : row_text(row, OUTCOME_TEXT_PUBLISHER_ID));
+}
+
 static void
 read_row(const struct outcome_chunk *c, const uint8_t *row, struct message_outcome *o)
 {
     memcpy(o->id.b, row, UUID_SIZE);
     o->removal = row[ROW_REMOVAL];
-    o->dead_reason = (uint8_t)(row[ROW_FLAGS] & ~FLAG_VOLATILE);
+    o->dead_reason = row[ROW_FLAGS] & DEAD_REASON_MASK;
     o->is_volatile = (row[ROW_FLAGS] & FLAG_VOLATILE) != 0;
     o->at_ms = row_at_ms(row);
     o->duration_ms = get_u32(row + ROW_DURATION);
     o->attempts = get_u32(row + ROW_ATTEMPTS);
     for (size_t which = 0; which < OUTCOME_TEXTS; which++)
         o->texts[which] = text_at(c, row_text(row, which));
+    o->has_job_id = row_job_id(c, row).size > 0;
 }
 
 static bool
@@ -132,22 +144,33 @@ has_space(const struct outcome_chunk *c, size_t size_bytes)
     return c->row_bytes + c->text_bytes + size_bytes <= c->size_bytes;
 }
 
-/* Stores a text unless a recent row has it, and returns its distance from the chunk's end. */
-static uint16_t
-put_text(struct outcome_chunk *c, size_t which, struct slice text)
+/* Stores a text that is not empty, and returns its distance from the chunk's end. */
+static inline uint16_t
+put_new_text(struct outcome_chunk *c, struct slice text)
 {
-    if (text.size == 0)
-        return 0;
-    for (size_t back = 1; back <= SHARING_ROWS && back * ROW_BYTES <= c->row_bytes; back++) {
-        uint16_t distance = row_text(c->data + c->row_bytes - back * ROW_BYTES, which);
-        if (slice_equal(text_at(c, distance), text))
-            return distance;
-    }
     c->text_bytes += TEXT_SIZE_BYTES + (uint32_t)text.size;
     uint8_t *at = c->data + c->size_bytes - c->text_bytes;
     put_u16(at, (uint16_t)text.size);
     memcpy(at + TEXT_SIZE_BYTES, text.data, text.size);
     return (uint16_t)c->text_bytes;
+}
+
+/* Works like put_new_text(), but shares the text of a recent row, and returns 0 for an empty text. */
+static uint16_t
+put_text(struct outcome_chunk *c, size_t which, struct slice text)
+{
+    if (text.size == 0)
+        return 0;
+    /* outcomes_amend() passes the texts of the row that it replaces. */
+    uintptr_t from_end = (uintptr_t)(c->data + c->size_bytes) - (uintptr_t)text.data;
+    if (from_end <= c->text_bytes && text.size <= from_end)
+        return (uint16_t)(from_end + TEXT_SIZE_BYTES);
+    for (size_t back = 1; back <= SHARING_ROWS && back * ROW_BYTES <= c->row_bytes; back++) {
+        uint16_t distance = row_text(c->data + c->row_bytes - back * ROW_BYTES, which);
+        if (slice_equal(text_at(c, distance), text))
+            return distance;
+    }
+    return put_new_text(c, text);
 }
 
 static inline const uint8_t *
@@ -401,29 +424,52 @@ last_error_of(const struct message *m)
                                                                 : msg_history_text(m);
 }
 
-/* A message that has given up its job id must not supersede the outcome of a later owner. An
- * imported or corrupt message can have a job id that would make its chunk invalid. */
-static struct slice
-job_id_of(const struct message *m)
+/* An imported or corrupt message can have a job id that is not text. */
+struct slice
+outcome_publisher_id(const struct message *m, uint8_t buffer[PUBLISHER_ID_BYTES])
 {
-    if (m->state == MESSAGE_DEAD || m->delivery.has_lost_job_id)
-        return slice_of(NULL, 0);
-    bool is_valid = m->fields.job_size > 0 && msg_history_is_text(job_id_text(message_job_id(m)));
-    return is_valid ? job_id_text(message_job_id(m)) : slice_of(NULL, 0);
+    const struct message_fields *f = &m->fields;
+    if (f->job_size > 0)
+        return publisher_id_text(job_id_text(message_job_id(m)), buffer);
+    const uint8_t *key = m->body->data + f->body_size;
+    const struct publisher_id_source source = {
+        .body = slice_of(m->body->data, m->is_damaged ? 0 : f->body_size),
+        .attributes = slice_of(key + f->key_size, f->attributes_size),
+        .key = slice_of(key, f->key_size),
+        .body_type = f->type,
+        .attributes_kind = f->attributes_kind,
+    };
+    return publisher_id_choose(&source, buffer);
+}
+
+/* Returns the flag for a row with a publisher's id. A message that has given up its job id must not
+ * supersede the outcome of a later owner. */
+static inline uint8_t
+id_flag_of(const struct message *m)
+{
+    bool is_owner =
+        m->fields.job_size > 0 && m->state != MESSAGE_DEAD && !m->delivery.has_lost_job_id;
+    return is_owner ? 0 : FLAG_OTHER_ID;
 }
 
 static __attribute__((noinline)) void
-add_with_texts(struct state *s, const struct message *m, uint8_t removal, uint8_t dead_reason)
+add_with_texts(struct state *s,
+               const struct message *m,
+               uint8_t removal,
+               uint8_t dead_reason,
+               struct slice publisher_id)
 {
     struct queue *q = m->queue;
     struct session *x = m->state == MESSAGE_UNACKED ? m->consumer : NULL;
     const struct slice texts[OUTCOME_TEXTS] = {
         [OUTCOME_TEXT_CONSUMER] = x == NULL ? slice_of(NULL, 0) : session_name(x),
         [OUTCOME_TEXT_ERROR] = last_error_of(m),
-        [OUTCOME_TEXT_JOB_ID] = job_id_of(m),
+        [OUTCOME_TEXT_PUBLISHER_ID] = publisher_id,
     };
     uint8_t fields[ROW_TEXTS];
     measure(s, m, removal, dead_reason, fields);
+    if (publisher_id.size > 0)
+        fields[ROW_FLAGS] |= id_flag_of(m);
     const uint8_t *row = append(q, fields, texts);
     if (x != NULL) {
         x->name_chunk = q->outcomes->newest->serial;
@@ -432,15 +478,18 @@ add_with_texts(struct state *s, const struct message *m, uint8_t removal, uint8_
     enforce_limits(q);
 }
 
-/* Most outcomes have only one text, which an earlier ack of the same session has stored. */
+/* Most outcomes have no error, and a consumer's name that an earlier ack has stored. */
 void
 outcomes_add(struct state *s, const struct message *m, uint8_t removal, uint8_t dead_reason)
 {
     const struct queue_outcomes *all = m->queue->outcomes;
+    uint8_t buffer[PUBLISHER_ID_BYTES];
+    bool is_bare = m->body->size == m->fields.body_size && m->fields.type != BODY_AMQP;
+    const struct slice id = is_bare ? slice_of(NULL, 0) : outcome_publisher_id(m, buffer);
     if (all == NULL || removal != REMOVED_ACKED || m->state != MESSAGE_UNACKED ||
-        m->history != NULL || m->fields.job_size > 0 ||
-        m->consumer->name_chunk != all->newest->serial || !has_space(all->newest, ROW_BYTES)) {
-        add_with_texts(s, m, removal, dead_reason);
+        m->history != NULL || m->consumer->name_chunk != all->newest->serial ||
+        !has_space(all->newest, ROW_BYTES + TEXT_SIZE_BYTES + id.size)) {
+        add_with_texts(s, m, removal, dead_reason, id);
         return;
     }
     struct outcome_chunk *c = all->newest;
@@ -450,6 +499,10 @@ outcomes_add(struct state *s, const struct message *m, uint8_t removal, uint8_t 
     measure(s, m, REMOVED_ACKED, 0, row);
     memset(row + ROW_TEXTS, 0, ROW_BYTES - ROW_TEXTS);
     put_u16(row + ROW_TEXTS, name_distance);
+    if (id.size > 0) {
+        row[ROW_FLAGS] |= id_flag_of(m);
+        put_u16(row + ROW_TEXTS + 2 * (size_t)OUTCOME_TEXT_PUBLISHER_ID, put_new_text(c, id));
+    }
 }
 
 void
@@ -464,7 +517,7 @@ outcomes_add_paged(struct queue *q,
     put_u64(fields + ROW_REMOVAL, q->state->outcomes.entry_ms << 16 | removal);
     put_u32(fields + ROW_DURATION, OUTCOMES_NO_DURATION);
     put_u32(fields + ROW_ATTEMPTS, attempts);
-    (void)append(q, fields, (struct slice[OUTCOME_TEXTS]){[OUTCOME_TEXT_JOB_ID] = job_id});
+    (void)append(q, fields, (struct slice[OUTCOME_TEXTS]){[OUTCOME_TEXT_PUBLISHER_ID] = job_id});
     struct undo_record *undo = undo_log_add(q->state, UNDO_PAGED_OUTCOME);
     if (undo != NULL)
         undo->outcomes.queue = q;
@@ -550,6 +603,25 @@ outcomes_next(struct outcome_walk *walk, struct message_outcome *ret_outcome)
 }
 
 bool
+outcomes_next_match(struct outcome_walk *walk,
+                    const struct outcome_query *query,
+                    struct message_outcome *ret_outcome)
+{
+    const uint8_t *row;
+    while ((row = next_row(walk)) != NULL) {
+        const struct slice id = text_at(walk->chunk, row_text(row, OUTCOME_TEXT_PUBLISHER_ID));
+        *walk->queue->work_steps += 2;
+        if ((slice_equal(id, query->publisher_id) ||
+             (query->id != NULL && memcmp(row, query->id->b, UUID_SIZE) == 0)) &&
+            !is_tombstone(row)) {
+            read_row(walk->chunk, row, ret_outcome);
+            return true;
+        }
+    }
+    return false;
+}
+
+bool
 outcomes_find(const struct queue *q, const struct uuid *id, struct message_outcome *ret_outcome)
 {
     struct outcome_walk walk = {.queue = q};
@@ -569,7 +641,7 @@ outcomes_find_job(const struct queue *q, struct slice job_id, struct message_out
     const struct slice hash = tombstone_text(job_id.data, buffer);
     struct outcome_walk walk = {.queue = q};
     const uint8_t *row = next_row(&walk);
-    while (row != NULL && !slice_equal(text_at(walk.chunk, row_text(row, OUTCOME_TEXT_JOB_ID)),
+    while (row != NULL && !slice_equal(row_job_id(walk.chunk, row),
                                        is_tombstone(row) ? hash : job_id_text(job_id))) {
         *q->work_steps += 1;
         row = next_row(&walk);
@@ -577,7 +649,7 @@ outcomes_find_job(const struct queue *q, struct slice job_id, struct message_out
     if (row == NULL || is_tombstone(row))
         return false;
     read_row(walk.chunk, row, ret_outcome);
-    /* The removal of a dead letter adds a row without the job id. */
+    /* The removal of a dead letter adds a row that does not own the job id. */
     const struct uuid id = ret_outcome->id;
     return ret_outcome->dead_reason == 0 || outcomes_find(q, &id, ret_outcome);
 }
@@ -631,7 +703,8 @@ row_is_valid(const uint8_t *row, struct slice texts)
         if (distance > 0 && !msg_history_is_text(read_slice(&r, read_u16(&r))))
             return false;
     }
-    return row[ROW_REMOVAL] < OUTCOME_REMOVALS && (row[ROW_FLAGS] & ~FLAG_VOLATILE) < DEAD_REASONS;
+    return row[ROW_REMOVAL] < OUTCOME_REMOVALS &&
+           (row[ROW_FLAGS] & DEAD_REASON_MASK) < DEAD_REASONS;
 }
 
 bool

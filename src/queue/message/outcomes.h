@@ -12,6 +12,7 @@
 #ifndef HF_QUEUE_OUTCOMES_H
 #define HF_QUEUE_OUTCOMES_H
 
+#include "encoding/publisher_id.h"
 #include "queue/state.h"
 
 #define OUTCOMES_NODE_MAX_BYTES  (32u << 20)
@@ -28,9 +29,9 @@ struct outcome_chunk;
 
 /* Each text has at most LIMIT_REASON_BYTES of UTF-8. */
 enum outcome_text {
-    OUTCOME_TEXT_CONSUMER, /* The consumer that had the message when it finished. */
-    OUTCOME_TEXT_ERROR,    /* The reason for the last failed delivery. */
-    OUTCOME_TEXT_JOB_ID,
+    OUTCOME_TEXT_CONSUMER,     /* The consumer that had the message when it finished. */
+    OUTCOME_TEXT_ERROR,        /* The reason for the last failed delivery. */
+    OUTCOME_TEXT_PUBLISHER_ID, /* See outcome_publisher_id(). */
     OUTCOME_TEXTS
 };
 
@@ -43,6 +44,7 @@ struct message_outcome {
     uint8_t removal;     /* An enum removal_reason, unless dead_reason is set. */
     uint8_t dead_reason; /* An enum dead_reason if the message was dead-lettered, otherwise 0. */
     bool is_volatile;    /* True if the message had durability 0. */
+    bool has_job_id;     /* True if the publisher's id is a job id that the message still owned. */
     /* Each is empty if it is unknown, and is borrowed until the state changes. */
     struct slice texts[OUTCOME_TEXTS];
 };
@@ -55,6 +57,12 @@ struct outcome_walk {
     uint32_t left;
 };
 
+/* Selects the outcomes that have either id. */
+struct outcome_query {
+    const struct uuid *id;     /* May be NULL. */
+    struct slice publisher_id; /* From publisher_id_text(), and not empty. */
+};
+
 /* Returns the reason under which a ledger counts a removal. */
 static inline uint8_t
 outcome_ledger_reason(uint8_t removal)
@@ -64,6 +72,11 @@ outcome_ledger_reason(uint8_t removal)
 
 /* Gets the next outcome, starting with the newest. Returns false at the end. Charges its work. */
 bool outcomes_next(struct outcome_walk *walk, struct message_outcome *ret_outcome) MUST_USE;
+
+/* Works like outcomes_next() for the outcomes that match. */
+bool outcomes_next_match(struct outcome_walk *walk,
+                         const struct outcome_query *query,
+                         struct message_outcome *ret_outcome) MUST_USE;
 
 /* Gets the newest outcome of a message. Returns false if there is none. Charges its work. */
 bool outcomes_find(const struct queue *q,
@@ -77,6 +90,10 @@ bool outcomes_find_job(const struct queue *q,
 
 /* Returns the time after which no outcome of q has been evicted. */
 uint64_t outcomes_horizon_ms(const struct queue *q);
+
+/* Returns the id by which the publisher knows m, or an empty slice. That is the job id, or else the
+ * result of publisher_id_choose(). It is borrowed from m or `buffer`. */
+struct slice outcome_publisher_id(const struct message *m, uint8_t buffer[PUBLISHER_ID_BYTES]);
 
 /* Returns "dead" or the static name of the removal reason. */
 const char *outcome_name(const struct message_outcome *outcome);

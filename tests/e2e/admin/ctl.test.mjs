@@ -338,7 +338,6 @@ test("each kind of failure has its exit code", async () => {
     ...[
       ["msg", "get"],
       ["msg", "delete", "--yes"],
-      ["msg", "history"],
       ["dlq", "get"],
       ["dlq", "move"],
       ["dlq", "delete", "--yes"],
@@ -347,7 +346,7 @@ test("each kind of failure has its exit code", async () => {
       ["dlq", "list", "--before"],
     ].map((c) => [EXIT.usage, [...c, "zz", ...https()]]),
     [EXIT.usage, ["dlq", "redrive", "zz", ...node()]],
-    [EXIT.usage, ["msg", "history", "zz", ...node()]],
+    [EXIT.notFound, ["msg", "history", "zz", ...node()]],
     [EXIT.usage, ["top", "--count", "0", ...node()]],
     [EXIT.usage, ["dlq", "list", "--count", "0", ...https()]],
     [EXIT.usage, ["queue", "set", "demo", "no-such-setting=1", ...https()]],

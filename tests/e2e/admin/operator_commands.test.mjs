@@ -98,7 +98,7 @@ test("invalid commands fail with their exit code and an error text", async () =>
     [["dlq", "redrive", "--all", "--filter", "color=blue"], 2],
     [["dlq", "redrive", "--all", "--queue", "none"], 4],
     [["msg", "purge", "--filter", "reason=nack"], 2],
-    [["msg", "history", "nonsense"], 2],
+    [["msg", "history", "nonsense"], 4],
     [["msg", "history", "01a1c09f-62da-7000-a30b-0817c9a42e3f"], 4],
     [["consumer", "end", "x"], 2],
     [["consumer", "end", "987654321"], 4],

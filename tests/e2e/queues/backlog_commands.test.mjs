@@ -36,12 +36,14 @@ test("the msg commands find, list, search and purge paged-out messages", async (
 
   await t.json(`msg delete ${ids[42]} --queue deep --yes`);
   assert.equal((await t.json(`msg history ${ids[42]} --queue deep`)).outcome, "deleted");
+  assert.equal((await t.json("msg history deep k0")).outcomes[0].id, ids[42]);
   await t.json(`dlq move ${ids[43]} --queue deep`);
   const purged = async (...more) => (await t.json("msg purge --queue deep --yes", ...more)).purged;
   assert.deepEqual(
     [await purged("--dry-run"), await purged("--filter", "key=k2"), await purged()],
     [COUNT - 2, COUNT / 3, (2 * COUNT) / 3 - 2],
   );
+  assert.equal((await t.json("msg history deep k2")).outcomes.length, COUNT / 3);
   assert.deepEqual(await listed("dlq list --queue deep"), [ids[43]]);
 });
 

@@ -43,7 +43,7 @@ test("holdfastctl keeps, replaces, reschedules and cancels a job until it is in 
   await t.refused(2, /a date that exists/, "pub tool x --at 2027-02-30T10:00Z");
   await t.refused(2, /'2h'.*use --delay/, "job reschedule tool a --at 2h");
   await t.refused(2, /--replace needs --job-id/, "pub tool x --replace");
-  for (const verb of ["history", "promote"]) await t.refused(2, /'job show'/, `msg ${verb} tool a`);
+  await t.refused(2, /'job show'/, "msg promote tool a");
   await t.json("job reschedule tool a --delay 30d");
   assert.match((await t.ctl("msg list tool")).out, / 30d/);
 

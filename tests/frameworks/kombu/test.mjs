@@ -89,6 +89,27 @@ for (const [title, brokerUrl] of [
     fixture.ctl("queue", "delete", "celery", "--yes");
   });
 
+for (const [title, brokerUrl] of [
+  ["Over SQS", sqsUrl],
+  ["Over AMQP 0-9-1", amqpUrl],
+])
+  test(`${title}, a finished task and its retry are found by the task's id, also after a failover`, async (t) => {
+    const env = { BROKER_URL: brokerUrl(fixture.node) };
+    const worker = await startWorker(t, "beat", env);
+    const [id] = fixture.run(["venv/bin/python", "-c", "import beat; print(beat.report.delay('sales', 7).id)"], env);
+    await worker.waitFor(`report sales 8 ${id}`);
+    await fixture.waitUntilEmpty("celery");
+    await worker.stop();
+    const steps = () => fixture.ctl("msg", "history", id).outcomes.map(({ queue, outcome }) => `${queue} ${outcome}`);
+    assert.deepEqual(steps(), ["celery acked", "celery acked"]);
+    const old = await fixture.cluster.waitLeader();
+    await fixture.cluster.command("kill", String(old));
+    await fixture.cluster.waitLeader(old);
+    await fixture.cluster.command("start", String(old));
+    assert.deepEqual(await until(steps), ["celery acked", "celery acked"]);
+    fixture.ctl("queue", "delete", "celery", "--yes");
+  });
+
 const TASKS = 12;
 const outcomes = () =>
   fixture.ctl("msg", "outcomes", "celery", "--count", "100").outcomes.map(({ outcome }) => outcome);

@@ -36,6 +36,7 @@ digest_outcomes(const struct queue *q, uint64_t after_ms)
             continue;
         h = digest_mix(digest_mix(digest_mix_id(h, &o.id), o.at_ms), o.duration_ms);
         h = digest_mix(digest_mix(digest_mix(h, o.attempts), o.removal), o.dead_reason);
+        h = digest_mix(h, o.has_job_id);
         for (enum outcome_text which = 0; which < OUTCOME_TEXTS; which++)
             h = digest_mix_bytes(h, o.texts[which]);
     }

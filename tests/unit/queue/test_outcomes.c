@@ -274,6 +274,38 @@ START_TEST(a_rollback_removes_added_and_imported_outcomes)
 }
 END_TEST
 
+START_TEST(an_amendment_does_not_store_the_publishers_id_again)
+{
+    const struct slice name = slice_from_text("order-1234");
+    struct uuid id = rig_id(&rig);
+    struct bytes before = {0}, after = {0};
+    struct message_outcome o;
+    outcomes_add_paged(q, &id, REMOVED_DELETED, 0, name);
+    ck_assert(outcomes_export_next(&(struct outcome_walk){.queue = q}, &before));
+    ck_assert(outcomes_amend(q, &id, OUTCOME_TEXT_CONSUMER, slice_from_text("worker")));
+    ck_assert(outcomes_export_next(&(struct outcome_walk){.queue = q}, &after));
+    ck_assert_uint_eq(after.size - before.size, 2 + sizeof "worker" - 1);
+    ck_assert(outcomes_next_match(&(struct outcome_walk){.queue = q},
+                                  &(struct outcome_query){.publisher_id = name}, &o));
+    bytes_fini(&before);
+    bytes_fini(&after);
+}
+END_TEST
+
+START_TEST(a_snapshot_keeps_a_message_key_apart_from_a_job_id)
+{
+    const struct outcome_query query = {.publisher_id = slice_from_text("order-1234")};
+    struct message_outcome o;
+    (void)finish(q, 40);
+    struct state *loaded = load(snapshot_begin(rig.a));
+    const struct queue *copy = state_queue(loaded, q->number);
+    ck_assert(outcomes_next_match(&(struct outcome_walk){.queue = copy}, &query, &o));
+    ck_assert(!o.has_job_id);
+    ck_assert(!outcomes_find_job(copy, slice_from_text("hash-of-job:order-1234"), &o));
+    state_free(loaded);
+}
+END_TEST
+
 START_TEST(deleting_a_queue_frees_its_outcomes)
 {
     (void)finish(q, 30);
@@ -286,11 +318,9 @@ END_TEST
 START_TEST(a_chunk_with_a_text_outside_it_is_invalid)
 {
     enum { CONSUMER_AT = 8 + 4 + 32 };
-    struct uuid id = finish(q, 1);
+    struct uuid id = rig_id(&rig);
     struct bytes chunk = {0};
-    struct message_outcome newest;
-    ck_assert(outcomes_next(&(struct outcome_walk){.queue = q}, &newest));
-    rig.a->outcomes.entry_ms = newest.at_ms; /* Only its own entry can amend an outcome. */
+    outcomes_add_paged(q, &id, REMOVED_DELETED, 0, slice_of(NULL, 0));
     ck_assert(outcomes_amend(q, &id, OUTCOME_TEXT_CONSUMER, slice_from_text("worker")));
     ck_assert(outcomes_export_next(&(struct outcome_walk){.queue = q}, &chunk));
     for (uint16_t distance = 0; distance < 20; distance++) {
@@ -319,6 +349,8 @@ suite_outcomes(void)
     tcase_add_test(tc, a_rollback_frees_the_chunks_that_it_empties);
     tcase_add_loop_test(tc, a_snapshot_has_the_outcomes_at_its_start, 0, 2);
     tcase_add_test(tc, a_rollback_removes_added_and_imported_outcomes);
+    tcase_add_test(tc, an_amendment_does_not_store_the_publishers_id_again);
+    tcase_add_test(tc, a_snapshot_keeps_a_message_key_apart_from_a_job_id);
     tcase_add_test(tc, deleting_a_queue_frees_its_outcomes);
     tcase_add_test(tc, a_chunk_with_a_text_outside_it_is_invalid);
     suite_add_tcase(suite, tc);

@@ -76,7 +76,7 @@ put_job(struct command *command,
 static void
 put_finished(struct command *command, const struct queue *q, struct message_outcome o)
 {
-    o.texts[OUTCOME_TEXT_JOB_ID].size = 0;
+    o.texts[OUTCOME_TEXT_PUBLISHER_ID].size = 0;
     if (!caller_has(command, ACCESS_TO_READ, q->name))
         o.texts[OUTCOME_TEXT_CONSUMER].size = o.texts[OUTCOME_TEXT_ERROR].size = 0;
     struct value_text id = command_id(&o.id);
@@ -112,8 +112,10 @@ handle_job_show(struct command *command)
     } else if (job_index_find_outcome(q, job_id, &outcome)) {
         put_finished(command, q, outcome);
     } else {
-        const struct horizon_text horizon = command_describe_horizon(q);
-        command->context = mem_copy(&horizon, sizeof horizon);
+        struct horizon horizon = {0};
+        horizon_add(&horizon, q);
+        const struct horizon_text text = horizon_describe(&horizon);
+        command->context = mem_copy(&text, sizeof text);
         command->then_cb = refuse_unknown_cb;
     }
     command_wait_batch(command, broker_barrier(b));

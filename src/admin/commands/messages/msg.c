@@ -4,6 +4,7 @@
 
 #include "admin/authz.h"
 #include "admin/commands/messages/bulk.h"
+#include "admin/commands/messages/finished.h"
 #include "admin/commands/table.h"
 #include "base/json/json.h"
 #include "base/minmax.h"
@@ -66,8 +67,10 @@ put_event(struct command *command, struct json_writer *w, const struct history_r
 void
 command_put_outcome(struct command *command, struct json_writer *w, const struct message_outcome *o)
 {
-    static const char *const keys[OUTCOME_TEXTS] = {"consumer", "last_error", "job_id"};
-    static const char *const labels[OUTCOME_TEXTS] = {"consumer", "last error:", "job id"};
+    const char *const keys[OUTCOME_TEXTS] = {"consumer", "last_error",
+                                             o->has_job_id ? "job_id" : "publisher_id"};
+    const char *const labels[OUTCOME_TEXTS] = {
+        "consumer", "last error:", o->has_job_id ? "job id" : "publisher's id"};
     json_put_string(w, "outcome", outcome_name(o));
     bytes_put_text(&command->text, outcome_name(o));
     if (o->dead_reason != 0) {
@@ -88,6 +91,25 @@ command_put_outcome(struct command *command, struct json_writer *w, const struct
         bytes_printf(&command->text, ", %s ", labels[which]);
         printable_put_inline(&command->text, o->texts[which]);
     }
+}
+
+void
+command_put_outcome_line(struct command *command,
+                         struct json_writer *w,
+                         const char *queue,
+                         const struct message_outcome *o)
+{
+    struct value_text id = command_id(&o->id);
+    bytes_printf(&command->text, "%s  %s  ", command_time(o->at_ms).text, id.text);
+    json_object_begin(w, NULL);
+    json_put_string(w, "id", id.text);
+    if (queue != NULL) {
+        json_put_string(w, "queue", queue);
+        bytes_printf(&command->text, "queue %s: ", queue);
+    }
+    command_put_outcome(command, w, o);
+    json_object_end(w);
+    bytes_put_u8(&command->text, '\n');
 }
 
 /* `outcome` may be NULL. */
@@ -143,68 +165,85 @@ report_of_finished(const struct message_outcome *o)
     return r;
 }
 
-struct horizon_text
-command_describe_horizon(const struct queue *q)
+void
+horizon_add(struct horizon *horizon, const struct queue *q)
 {
     const uint64_t *removed = q->ledger.removed;
-    bool may_have_dropped = removed[REMOVED_DELETED] + removed[REMOVED_EXPIRED] +
-                                removed[REMOVED_EXPIRED_UNDELIVERED] + removed[REMOVED_OVERFLOWED] >
-                            0;
-    struct horizon_text horizon;
-    (void)snprintf(
-        horizon.text, sizeof horizon.text, "the records of finished messages reach back to %.32s%s",
-        command_time(outcomes_horizon_ms(q)).text,
-        may_have_dropped ? ", but can omit messages that were purged or expired on disk" : "");
-    return horizon;
+    uint64_t since_ms = outcomes_horizon_ms(q);
+    horizon->may_omit |= removed[REMOVED_DELETED] + removed[REMOVED_EXPIRED] +
+                             removed[REMOVED_EXPIRED_UNDELIVERED] + removed[REMOVED_OVERFLOWED] >
+                         0;
+    if (horizon->oldest_ms == 0 || since_ms < horizon->oldest_ms)
+        horizon->oldest_ms = since_ms;
+    if (since_ms > q->created_ms && since_ms > horizon->evicted_ms) {
+        horizon->evicted_ms = since_ms;
+        memcpy(horizon->evicted_queue, q->name, strlen(q->name) + 1);
+    }
 }
 
-/* Parses the first argument. After a result of false, the command has failed. */
-static bool
-read_message_id(struct command *command, struct uuid *ret_id)
+uint64_t
+horizon_ms(const struct horizon *horizon)
 {
-    if (command_read_id(command->args[0], ret_id))
-        return true;
-    command_fail(
-        command, EXIT_USAGE,
-        "'%.128s' is not a valid message id: if it is a job id, 'job show' gives the message id",
-        command->args[0]);
-    return false;
+    return max_u64(horizon->oldest_ms, horizon->evicted_ms);
 }
 
-void
-handle_msg_history(struct command *command)
+struct horizon_text
+horizon_describe(const struct horizon *horizon)
+{
+    struct horizon_text ret;
+    char shortest[160] = "";
+    if (horizon->evicted_ms > horizon->oldest_ms)
+        (void)snprintf(shortest, sizeof shortest, " (in queue %.80s, and further in some others)",
+                       horizon->evicted_queue);
+    (void)snprintf(
+        ret.text, sizeof ret.text, "the records of finished messages reach back to %.32s%s%s",
+        command_time(horizon_ms(horizon)).text, shortest,
+        horizon->may_omit ? ", but can omit messages that were purged or expired on disk" : "");
+    return ret;
+}
+
+/* Replies with the history of q's message with this id. Returns false, and leaves the command to the
+ * caller, if q has neither the message nor its outcome. */
+static bool
+show_history(struct command *command, const struct queue *q, const struct uuid *id)
 {
     struct broker *b = command_broker(command);
-    struct uuid id;
     struct history_report history_report;
-    if (!read_message_id(command, &id))
-        return;
-    const struct queue *q = command_find_queue(command);
-    if (q == NULL)
-        return;
     struct message *m = NULL;
     unsigned flags = FIND_LIVE | FIND_DEAD;
     if (caller_may_read_shared(command, q))
         flags |= FIND_SHARED;
-    if (!command_has_scanned(command, scan_find(b, q, &id, flags, &m), command_run))
-        return;
+    if (!command_has_scanned(command, scan_find(b, q, id, flags, &m), command_run))
+        return true;
     struct message_outcome outcome;
     bool has_outcome =
-        (m == NULL || m->state == MESSAGE_DEAD || m->queue != q) && outcomes_find(q, &id, &outcome);
+        (m == NULL || m->state == MESSAGE_DEAD || m->queue != q) && outcomes_find(q, id, &outcome);
     if (m != NULL) {
         message_history_report(q, m, broker_cluster_time_ms(b), &history_report);
         scan_release(b, m);
     } else if (has_outcome) {
         history_report = report_of_finished(&outcome);
     } else {
-        command_fail(command, EXIT_NOT_FOUND, "there is no message %s in queue %s: %s",
-                     command->args[0], q->name, command_describe_horizon(q).text);
-        return;
+        return false;
     }
     put_history_report(command, q, &history_report, has_outcome ? &outcome : NULL);
     /* Wait for a barrier, a batch that commits only if this node is still the
      * leader. */
     command_wait_batch(command, broker_barrier(b));
+    return true;
+}
+
+void
+handle_msg_history(struct command *command)
+{
+    struct uuid id;
+    bool is_message_id = command_read_id(command->args[0], &id);
+    bool has_queue = command->options.queue != NULL ||
+                     (is_message_id && command->context == NULL && command_has_only_queue(command));
+    const struct queue *q = has_queue ? command_find_queue(command) : NULL;
+    if (has_queue && (q == NULL || (is_message_id && show_history(command, q, &id))))
+        return;
+    command_find_finished(command, q);
 }
 
 /* Returns true if --outcome is absent or valid. Otherwise sends an error reply and frees the
@@ -242,13 +281,7 @@ put_outcomes(struct command *command, struct json_writer *w, const struct queue 
         if (left == 0 || command->json.size > OUTCOMES_JSON_MAX_BYTES)
             return true;
         left--;
-        struct value_text id = command_id(&o.id);
-        bytes_printf(&command->text, "%s  %s  ", command_time(o.at_ms).text, id.text);
-        json_object_begin(w, NULL);
-        json_put_string(w, "id", id.text);
-        command_put_outcome(command, w, &o);
-        json_object_end(w);
-        bytes_put_u8(&command->text, '\n');
+        command_put_outcome_line(command, w, NULL, &o);
     }
     return false;
 }
@@ -297,8 +330,13 @@ promote_one(struct command *command, const struct queue *q)
     struct broker *b = command_broker(command);
     struct message *m = NULL;
     struct uuid id;
-    if (!read_message_id(command, &id))
+    if (!command_read_id(command->args[0], &id)) {
+        command_fail(command, EXIT_USAGE,
+                     "'%.128s' is not a valid message id: if it is a job id, 'job show' gives the "
+                     "message id",
+                     command->args[0]);
         return;
+    }
     if (!command_has_scanned(command, scan_find(b, q, &id, FIND_LIVE | FIND_PAGE_IN, &m),
                              command_run))
         return;

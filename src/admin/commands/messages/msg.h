@@ -11,11 +11,32 @@ void command_put_outcome(struct command *command,
                          struct json_writer *w,
                          const struct message_outcome *o);
 
-struct horizon_text {
-    char text[160];
+/* Writes an outcome as an item of the open JSON array, and as a line of text. `queue` may be NULL. */
+void command_put_outcome_line(struct command *command,
+                              struct json_writer *w,
+                              const char *queue,
+                              const struct message_outcome *o);
+
+/* How far back the outcomes of some queues reach. It must be zeroed at first. */
+struct horizon {
+    uint64_t oldest_ms;
+    /* The latest horizon that eviction has caused, or 0, and its queue. */
+    uint64_t evicted_ms;
+    char evicted_queue[STORED_NAME_BYTES + 1];
+    bool may_omit; /* True if messages may have left without an outcome. */
 };
 
-/* Returns the part of an error message that says how far back the outcomes of q reach. */
-struct horizon_text command_describe_horizon(const struct queue *q);
+struct horizon_text {
+    char text[320];
+};
+
+/* Includes q in the horizon. */
+void horizon_add(struct horizon *horizon, const struct queue *q);
+
+/* Returns the time after which none of the queues has lost an outcome. */
+uint64_t horizon_ms(const struct horizon *horizon);
+
+/* Returns the part of a reply that says how far back the outcomes reach. */
+struct horizon_text horizon_describe(const struct horizon *horizon);
 
 #endif

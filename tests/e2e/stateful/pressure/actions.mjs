@@ -459,6 +459,9 @@ export const ACTIONS = {
   "admin search": ({ tenant, sharedQueue: queue, repeat }) =>
     repeat(4, () => tenant.admin("msg search", { queue, match: "absent" })),
 
+  "admin history": ({ tenant, repeat }) =>
+    repeat(4, (i) => tenant.admin("msg history", { id: i % 2 ? "k0" : "absent" })),
+
   async backup({ tenant, nodes, name, random, sharedQueue: queue }) {
     const [file, socket] = [
       join(nodes.cluster.dir, `backup-${random.fraction()}`),

@@ -341,7 +341,7 @@ START_TEST(attributes_ttl_and_dedupid_are_parsed)
     struct request *r = parse_text(ROLE_PUBLISHER, QUEUE_DISTRIBUTE,
                                    "{\"body\":\"b\",\"publisherkey\":\"k\",\"ttl\":7,\"dedupid\":"
                                    "\"\\u0064\",\"attributes\":{\"a\": \"\\n\"}}");
-    ck_assert(slice_equal(blob_slice(r->publish.body), slice_from_text("bk{\"a\": \"\\n\"}")));
+    ck_assert(slice_equal(blob_slice(r->publish.body), LITERAL("bk{\"a\": \"\\n\"}d\1\0")));
     ck_assert(slice_equal(publish_dedup(&r->publish), slice_from_text("d")));
     ck_assert_uint_eq(r->publish.fields.ttl_ms, 7000);
     parse_free(r);
@@ -389,7 +389,7 @@ START_TEST(labels_are_parsed_and_invalid_labels_are_only_flagged)
     struct request *r =
         parse_text(ROLE_PUBLISHER, QUEUE_DISTRIBUTE,
                    "{\"body\":\"b\",\"dedupid\":\"d\",\"kind\":\"\\u006b\",\"topic\":\"a\\/b\"}");
-    ck_assert(slice_equal(blob_slice(r->publish.body), slice_from_text("b")));
+    ck_assert(slice_equal(blob_slice(r->publish.body), LITERAL("bd\1\0")));
     ck_assert(slice_equal(publish_labels(&r->publish).kind, slice_from_text("k")));
     ck_assert(slice_equal(publish_labels(&r->publish).subject, slice_from_text("a/b")));
     parse_free(r);
