@@ -124,9 +124,13 @@ bind_all(struct listener *l)
 
     if (address_parse(l->o.address, &address) != ST_OK)
         return ST_INVALID;
-    if (getaddrinfo(address.host[0] == '\0' ? NULL : address.host, address.port, &hints, &found) !=
-        0)
+    int rc =
+        getaddrinfo(address.host[0] == '\0' ? NULL : address.host, address.port, &hints, &found);
+    if (rc != 0) {
+        log_event(LOG_ERROR, "cluster.listen", "address=%s error=%s", log_quote(l->o.address),
+                  log_quote(gai_strerror(rc)));
         return ST_NOTFOUND;
+    }
     for (const struct addrinfo *a = found; a != NULL && l->count < SOCKETS_MAX; a = a->ai_next) {
         int one = add(l, a, found->ai_next == NULL);
         /* An unsupported address family is not an error if another family works. */

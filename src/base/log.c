@@ -1,7 +1,7 @@
 /* Writes log lines to one file descriptor.
  *
- * Rotation is left to systemd or another reader of the descriptor. Only a relay
- * (log_relay.h) buffers lines. A line that cannot be written is lost.
+ * A running node passes its lines to the relay (log_relay.h). Other programs write them
+ * directly, and lose a line that cannot be written.
  *
  * The log settings are process-wide. They are atomics, because every thread logs and
  * SIGHUP can change the log level.
@@ -15,6 +15,7 @@
 #include "base/log_relay.h"
 #include "base/now.h"
 
+#include <limits.h>
 #include <pthread.h>
 #include <stdarg.h>
 #include <stdatomic.h>
@@ -23,7 +24,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#define LINE_MAX_BYTES 4096
+#define LINE_MAX_BYTES PIPE_BUF
 #define RAW_MAX_BYTES  (LINE_MAX_BYTES - 256) /* The caller's formatted fields. */
 #define TAIL           ",\"truncated\":\"true\"}\n"
 
@@ -34,18 +35,10 @@ static struct {
     _Atomic int format;
 } settings = {STDERR_FILENO, 0, LOG_INFO, LOG_LOGFMT};
 
-static _Thread_local struct log_relay *relay;
-
 int
 log_descriptor(void)
 {
     return atomic_load(&settings.fd);
-}
-
-void
-log_use_relay(struct log_relay *r)
-{
-    relay = r;
 }
 
 void
@@ -174,9 +167,7 @@ write_line(enum log_level level,
         log_field_put(&l, "truncated", "true");
     append(&l, l.format == LOG_JSON ? "}" : "");
     text[l.size++] = '\n';
-    if (relay != NULL)
-        log_relay_write(relay, slice_of(text, l.size));
-    else
+    if (!log_relay_write(slice_of(text, l.size)))
         (void)!write(log_descriptor(), text, l.size);
 }
 

@@ -9,8 +9,7 @@
  * passwords, message ids or session ids.
  *
  * Values with spaces, quotes or control characters are quoted and escaped, so every
- * line can be parsed. Any thread may log, and each line is written with one write()
- * call. */
+ * line can be parsed. Any thread may log, and lines are never interleaved. */
 #ifndef HF_BASE_LOG_H
 #define HF_BASE_LOG_H
 
@@ -29,6 +28,9 @@ enum log_level {
 /* Sets the log's file descriptor, node id and log level. fd is borrowed and must stay
  * open. If node is 0, the node field is omitted. */
 void log_init(int fd, uint64_t node, enum log_level level);
+
+/* Returns the descriptor that log_init() has set. */
+int log_descriptor(void);
 
 /* Sets the most verbose log level that is written. */
 void log_set_level(enum log_level level);

@@ -1,94 +1,183 @@
-/* Passes log lines to a writer thread. Callers only append to the buffer, so the thread can write
- * its first line without holding the lock. */
+/* Passes log lines to the writer thread through a ring buffer. The lock is never held during a
+ * system call on the log. Each write() has only whole lines and at most PIPE_BUF bytes, so the lines
+ * of other processes that share a pipe cannot split them. */
 #include "base/log_relay.h"
 
-#include "base/mem.h"
+#include "base/log.h"
+#include "base/minmax.h"
 #include "base/now.h"
 #include "base/process/thread.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <poll.h>
 #include <pthread.h>
+#include <stdatomic.h>
+#include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
-struct log_relay {
+/* logrotate creates the new file just after it has renamed the old one, and fails if it exists. */
+#define ROTATION_MS 100
+
+static struct {
+    _Atomic bool is_running;
     int fd;
-    pthread_t thread;
-    pthread_mutex_t lock; /* Protects the fields below. */
-    pthread_cond_t changed;
-    bool is_stopping;
-    bool is_behind; /* True from a caller's timeout until the buffer is empty. */
-    uint64_t written_bytes;
-    size_t size;
-    char text[LOG_RELAY_BYTES];
-};
+    char path[PATH_MAX]; /* Empty if fd is not a log file. */
+    bool is_unwritable;  /* True while the path cannot be opened. Writer thread only. */
+    _Atomic uint64_t dropped;
+    pthread_mutex_t lock; /* Protects changes of `end`. */
+    pthread_cond_t has_lines;
+    /* The waiting lines are between these positions, which count all bytes since the start. Only
+     * the writer thread changes `begin`. */
+    _Atomic uint64_t begin;
+    _Atomic uint64_t end;
+} relay = {.lock = PTHREAD_MUTEX_INITIALIZER, .has_lines = PTHREAD_COND_INITIALIZER};
+
+static char ring[LOG_RELAY_BYTES];
+static _Thread_local bool is_bypassing;
+
+int
+log_relay_open_file(const char *path)
+{
+    return open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
+}
+
+/* Makes relay.fd refer to the file that now has the path. Keeps the old file if that fails. */
+static void
+follow_rotation(void)
+{
+    struct stat named;
+    struct stat used;
+    bool exists = stat(relay.path, &named) == 0;
+    if (exists && fstat(relay.fd, &used) == 0 && named.st_dev == used.st_dev &&
+        named.st_ino == used.st_ino)
+        return;
+    if (!exists && !relay.is_unwritable)
+        (void)poll(NULL, 0, ROTATION_MS);
+    int fd = log_relay_open_file(relay.path);
+    if (fd < 0 && !relay.is_unwritable)
+        log_event(LOG_ERROR, "log.unwritable", "file=%s detail=%s consequence=%s",
+                  log_quote(relay.path), log_quote(strerror(errno)),
+                  log_quote("the node keeps writing to the old file"));
+    relay.is_unwritable = fd < 0;
+    if (fd < 0)
+        return;
+    (void)dup3(fd, relay.fd, O_CLOEXEC);
+    (void)close(fd);
+}
+
+/* Returns false if lines were dropped. Another process may have made a shared pipe non-blocking. */
+static bool
+write_lines(const char *text, size_t size)
+{
+    size_t done = 0;
+    while (done < size) {
+        ssize_t n = write(relay.fd, text + done, size - done);
+        if (n > 0)
+            done += (size_t)n;
+        else if (n < 0 && (errno == EAGAIN || errno == EINTR))
+            (void)poll(&(struct pollfd){.fd = relay.fd, .events = POLLOUT}, 1, -1);
+        else
+            break;
+    }
+    for (size_t i = done; i < size; i++)
+        relay.dropped += text[i] == '\n';
+    return done == size;
+}
+
+/* Waits for lines, copies as many as fit to `text`, and returns their size. */
+static size_t
+peek_lines(char text[PIPE_BUF])
+{
+    pthread_mutex_lock(&relay.lock);
+    while (relay.begin == relay.end)
+        pthread_cond_wait(&relay.has_lines, &relay.lock);
+    pthread_mutex_unlock(&relay.lock);
+    size_t size = min_u64(relay.end - relay.begin, PIPE_BUF);
+    size_t at = relay.begin % LOG_RELAY_BYTES;
+    size_t first = min_u64(size, LOG_RELAY_BYTES - at);
+    memcpy(text, ring + at, first);
+    memcpy(text + first, ring, size - first);
+    return (size_t)((char *)memrchr(text, '\n', size) - text) + 1;
+}
 
 static void *
 run(void *ctx)
 {
-    struct log_relay *r = ctx;
-    pthread_mutex_lock(&r->lock);
-    while (r->size > 0 || !r->is_stopping) {
-        if (r->size == 0) {
-            r->is_behind = false;
-            pthread_cond_wait(&r->changed, &r->lock);
-            continue;
+    char text[PIPE_BUF];
+    uint64_t reported = 0;
+    (void)ctx;
+    is_bypassing = true;
+    for (;;) { /* The thread lasts until the process exits. */
+        size_t size = peek_lines(text);
+        if (relay.path[0] != '\0')
+            follow_rotation();
+        bool is_written = write_lines(text, size);
+        uint64_t dropped = relay.dropped;
+        if (is_written && dropped > reported && relay.begin + size == relay.end) {
+            log_event(LOG_ERROR, "log.dropped", "lines=%" PRIu64, dropped - reported);
+            reported = dropped;
         }
-        size_t size = (size_t)((char *)memchr(r->text, '\n', r->size) - r->text) + 1;
-        pthread_mutex_unlock(&r->lock);
-        (void)!write(r->fd, r->text, size);
-        pthread_mutex_lock(&r->lock);
-        r->written_bytes += size;
-        r->size -= size;
-        memmove(r->text, r->text + size, r->size);
-        pthread_cond_broadcast(&r->changed);
+        relay.begin += size;
     }
-    pthread_mutex_unlock(&r->lock);
     return NULL;
 }
 
-struct log_relay *
-log_relay_new(int fd)
+int
+log_relay_start(int fd, const char *path)
 {
-    struct log_relay *r = mem_calloc(1, sizeof *r);
-    r->fd = fd;
-    (void)pthread_mutex_init(&r->lock, NULL);
-    (void)pthread_cond_init(&r->changed, NULL);
-    int error = thread_create("hf-log", THREAD_SMALL_STACK_BYTES, run, r, &r->thread);
+    pthread_t thread;
+    relay.fd = fd;
+    (void)snprintf(relay.path, sizeof relay.path, "%s", path != NULL ? path : "");
+    int error = thread_create("hf-log", THREAD_SMALL_STACK_BYTES, run, NULL, &thread);
     if (error == 0)
-        return r;
-    mem_free(r);
-    errno = error;
-    return NULL;
+        (void)pthread_detach(thread);
+    relay.is_running = error == 0;
+    return error;
 }
 
-void
-log_relay_free(struct log_relay *r)
+bool
+log_relay_write(struct slice line)
 {
-    pthread_mutex_lock(&r->lock);
-    r->is_stopping = true;
-    pthread_cond_broadcast(&r->changed);
-    pthread_mutex_unlock(&r->lock);
-    (void)pthread_join(r->thread, NULL);
-    (void)pthread_cond_destroy(&r->changed);
-    (void)pthread_mutex_destroy(&r->lock);
-    mem_free(r);
-}
-
-void
-log_relay_write(struct log_relay *r, struct slice line)
-{
-    uint64_t until_ms = now_monotonic_ms() + LOG_RELAY_WAIT_MS;
-    const struct timespec until = {(time_t)(until_ms / 1000), (long)(until_ms % 1000) * 1000000};
-    pthread_mutex_lock(&r->lock);
-    if (line.size <= sizeof r->text - r->size) {
-        memcpy(r->text + r->size, line.data, line.size);
-        r->size += line.size;
-        pthread_cond_broadcast(&r->changed);
+    if (!relay.is_running || is_bypassing)
+        return false;
+    pthread_mutex_lock(&relay.lock);
+    if (line.size <= LOG_RELAY_BYTES - (relay.end - relay.begin)) {
+        size_t at = relay.end % LOG_RELAY_BYTES;
+        size_t first = min_u64(line.size, LOG_RELAY_BYTES - at);
+        memcpy(ring + at, line.data, first);
+        memcpy(ring, line.data + first, line.size - first);
+        relay.end += line.size;
+    } else {
+        relay.dropped++;
     }
-    uint64_t end = r->written_bytes + r->size;
-    while (r->written_bytes < end && !r->is_behind)
-        if (pthread_cond_clockwait(&r->changed, &r->lock, CLOCK_MONOTONIC, &until) != 0)
-            r->is_behind = r->size > 0;
-    pthread_mutex_unlock(&r->lock);
+    pthread_mutex_unlock(&relay.lock);
+    pthread_cond_signal(&relay.has_lines);
+    return true;
+}
+
+void
+log_relay_flush(void)
+{
+    uint64_t end = relay.end;
+    uint64_t deadline_ms = now_monotonic_ms() + LOG_RELAY_FLUSH_MS;
+    while (!is_bypassing && relay.begin < end && now_monotonic_ms() < deadline_ms)
+        (void)poll(NULL, 0, 1);
+}
+
+void
+log_relay_bypass(void)
+{
+    log_relay_flush();
+    is_bypassing = true;
+}
+
+uint64_t
+log_relay_dropped(void)
+{
+    return relay.dropped;
 }

@@ -52,6 +52,7 @@ static const struct key KEYS[] = {
 #define KEY_COUNT (sizeof KEYS / sizeof KEYS[0])
 
 struct reading {
+    bool lacks_file; /* True if the file of a secret could not be read. */
     struct config *config;
     FILE *file;
     int line;                 /* The number of the line that was read last. */
@@ -284,6 +285,7 @@ set_secret_file(struct reading *r, const struct key *file_key, const char *path)
     enum status st = file_read(path, 4096, &text);
     int error = st == ST_RANGE ? EFBIG : errno;
     bytes_put_u8(&text, 0);
+    r->lacks_file |= st == ST_NOTFOUND || st == ST_IO;
     if (st != ST_OK)
         (void)fail(r, "%s: %s", origin, strerror(error));
     else if (strlen((char *)text.data) != text.size - 1)
@@ -623,7 +625,7 @@ finish(
         *ret_config = r->config;
     else
         config_free(r->config);
-    return st;
+    return st != ST_OK && r->lacks_file ? ST_NOTFOUND : st;
 }
 
 enum status

@@ -129,8 +129,8 @@ struct config {
  * path is CONFIG_ENVIRONMENT, no configuration file is read. The caller frees the result
  * with config_free().
  *
- * Returns ST_NOTFOUND if the file cannot be opened, and ST_INVALID if its content is
- * invalid. In both cases, error receives a message such as "FILE:LINE: reason". */
+ * Returns ST_NOTFOUND if the file or that of a secret cannot be read, and ST_INVALID if the
+ * content is invalid. In both cases, error receives a message such as "FILE:LINE: reason". */
 enum status
 config_read(const char *path, char *error, size_t error_size, struct config **ret_config) MUST_USE;
 

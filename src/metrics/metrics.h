@@ -151,6 +151,7 @@ struct metrics {
     bool awaits_definitions;
     bool is_stopping;
     const char *membership;              /* The static string from node_membership(). */
+    uint64_t log_dropped;                /* See log_relay_dropped(). */
     char waiting[METRICS_WAITING_BYTES]; /* The text from node_describe_bootstrap(). */
     /* The expiry time of the certificate that clients see, in seconds since 1970. */
     int64_t client_certificate_s;
@@ -175,6 +176,9 @@ struct metrics {
 void metrics_collect(struct node *n, struct metrics *m);
 /* Returns true if metrics_not_ready() would accept a snapshot of the node. Core thread only. */
 bool metrics_node_is_ready(struct node *n);
+/* Writes a line that says how many peers the node reaches and why it is not ready. The line has no
+ * address or other name, because clients get it without a login. Core thread only. */
+void metrics_describe_node(struct node *n, char *out, size_t size);
 
 /* Frees a snapshot on any thread. Accepts NULL. */
 void metrics_free(struct metrics *m);

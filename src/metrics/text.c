@@ -386,6 +386,9 @@ put_iterations(struct prom *p, const struct metrics *m)
                 m->iteration.max_steps);
     prom_single(p, "holdfast_iteration_steps_limit", PROM_GAUGE,
                 "The steps of work that no iteration should exceed.", m->iteration.limit_steps);
+    prom_single(p, "holdfast_log_dropped_lines_total", PROM_COUNTER,
+                "Log lines that were dropped, because the log was blocked or could not be written.",
+                m->log_dropped);
 }
 
 static void

@@ -5,7 +5,6 @@
 #include "net/net.h"
 
 #include "base/log.h"
-#include "base/log_relay.h"
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "base/now.h"
@@ -84,11 +83,6 @@ init_shared(struct net *n, const struct net_options *options)
 static enum status
 start_threads(struct net *n)
 {
-    n->shared.log_relay = log_relay_new(log_descriptor());
-    if (n->shared.log_relay == NULL) {
-        log_event(LOG_ERROR, "node.no_thread", "name=log detail=%s", log_quote(strerror(errno)));
-        return ST_IO;
-    }
     for (unsigned i = 0; i < n->shared.worker_count; i++) {
         enum status status = worker_init(&n->workers[i], &n->shared, i);
         n->init_count++;
@@ -120,8 +114,6 @@ stop_threads(struct net *n)
 static void
 free_shared(struct net_shared *s)
 {
-    if (s->log_relay != NULL)
-        log_relay_free(s->log_relay);
     tls_fini(&s->tls);
     admission_fini(&s->admission);
     admission_fini(&s->admin_reserve);

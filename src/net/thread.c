@@ -17,7 +17,6 @@
 #include "net/watchdog.h"
 
 #include "base/log.h"
-#include "base/log_relay.h"
 #include "base/mem.h"
 #include "base/now.h"
 #include "base/process/crash_log.h"
@@ -181,7 +180,6 @@ static void *
 run(void *ctx)
 {
     struct worker *w = ctx;
-    log_use_relay(w->shared->log_relay);
     while (!w->is_stopping) {
         bool has_work = !list_is_empty(&w->ready) || !list_is_empty(&w->drained);
         int flags = EVLOOP_ONCE | (has_work ? EVLOOP_NONBLOCK : 0);

@@ -59,7 +59,6 @@ struct net_shared {
     _Atomic uint64_t core_alive_ms; /* The time of the last net_report_alive(), or 0. */
     _Atomic uint64_t watchdog_delay_ms;
     _Atomic uint64_t target_us; /* See net_set_target_delay(). */
-    struct log_relay *log_relay;
     struct worker *workers;
     unsigned worker_count;
 };

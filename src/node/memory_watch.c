@@ -10,6 +10,7 @@
  * load, and exits with an explanation before an allocation fails or the kernel kills it. */
 #include "node/parts.h"
 
+#include "base/log_relay.h"
 #include "base/mem.h"
 
 #include <inttypes.h>
@@ -101,6 +102,7 @@ exit_without_memory(const struct node *n, const struct replica_load *load, uint6
               log_quote(consequence));
     /* Exit at once, because the node cannot shut down cleanly while it replays its log.
      * The effect on the files is the same as that of SIGKILL, so no data is lost. */
+    log_relay_flush();
     _exit(1);
 }
 

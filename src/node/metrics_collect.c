@@ -1,6 +1,7 @@
 /* Collects the metrics of the node as a whole, on the core thread. */
 #include "metrics/metrics.h"
 
+#include "base/log_relay.h"
 #include "base/mem.h"
 #include "broker/backlog/pager_status.h"
 #include "broker/core/memory.h"
@@ -11,6 +12,10 @@
 #include "node/members.h"
 #include "node/node.h"
 #include "replica/storage.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
 
 #define NS_PER_US 1000
 
@@ -87,6 +92,27 @@ metrics_node_is_ready(struct node *n)
 }
 
 void
+metrics_describe_node(struct node *n, char *out, size_t size)
+{
+    struct metrics m = {0};
+    struct cluster_peer_info peer;
+    unsigned others = 0;
+    unsigned reached = 0;
+    collect_readiness(n, &m);
+    node_members(n, &m.members);
+    for (uint32_t i = 0; i < m.members.count; i++) {
+        uint64_t id = m.members.members[i].id;
+        others += id != n->config->node_id;
+        reached += id != n->config->node_id && cluster_peer(n->cluster, id, &peer) == ST_OK &&
+                   (peer.is_relayed || (peer.is_connected && !peer.is_silent));
+    }
+    m.waiting[strcspn(m.waiting, ".")] = '\0'; /* The other sentences are advice. */
+    const char *reason = metrics_not_ready(&m);
+    (void)snprintf(out, size, "node %" PRIu64 " reaches %u of %u peers: %s", n->config->node_id,
+                   reached, others, reason != NULL ? reason : "its access keys are out of date");
+}
+
+void
 metrics_collect(struct node *n, struct metrics *m)
 {
     const struct state *s = replica_state(n->replica);
@@ -117,6 +143,7 @@ metrics_collect(struct node *n, struct metrics *m)
     m->iteration.max_steps = n->iteration_watch.max_steps;
     m->iteration.limit_steps = work_iteration_max_steps(b);
     m->watch = n->watch;
+    m->log_dropped = log_relay_dropped();
     rlog_get_members(replica_rlog(n->replica), &m->members);
     m->client_certificate_s = (int64_t)net_certificate_expires_secs(n->net);
     m->cluster_certificate_s = cluster_certificate_expires_s(n->cluster);

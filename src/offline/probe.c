@@ -7,7 +7,6 @@
 #include "offline/probe.h"
 
 #include "base/log.h"
-#include "base/log_relay.h"
 #include "cluster/cluster.h"
 
 #include <stdio.h>

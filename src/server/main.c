@@ -27,6 +27,7 @@
 #include "base/assert_hook.h"
 #include "base/container/map.h"
 #include "base/log.h"
+#include "base/log_relay.h"
 #include "base/mem.h"
 #include "base/process/crash_log.h"
 #include "base/text/quantity.h"
@@ -46,7 +47,6 @@
 #include "server/server.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <getopt.h>
 #include <openssl/rand.h>
 #include <signal.h>
@@ -211,7 +211,7 @@ open_log(const struct config *c)
 {
     if (c->log_file[0] == '\0')
         return STDERR_FILENO;
-    int fd = open(c->log_file, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
+    int fd = log_relay_open_file(c->log_file);
     if (fd < 0)
         log_event(LOG_ERROR, "log.unwritable", "file=%s detail=%s consequence=exiting",
                   log_quote(c->log_file), log_quote(strerror(errno)));
@@ -294,6 +294,7 @@ run_once(struct config *c, struct dev *dev, bool has_log_file)
     if (failure.status != ST_OK && rejoin_try(c, &failure) == ST_OK)
         return -1;
     if (!is_started && has_log_file) {
+        log_relay_bypass();
         log_init(STDERR_FILENO, c->node_id, c->log_level);
         log_event(LOG_ERROR, "node.not_started", "log=%s", log_quote(c->log_file));
     }
@@ -315,10 +316,16 @@ run_node(struct config *c, struct dev *dev)
         return 1;
     map_seed(keys[0], keys[1]);
     (void)signal(SIGPIPE, SIG_IGN);
+    int error = log_relay_start(fd, fd != STDERR_FILENO ? c->log_file : NULL);
+    if (error != 0) {
+        log_event(LOG_ERROR, "node.no_thread", "name=log detail=%s", log_quote(strerror(error)));
+        return 1;
+    }
     int code;
     do { /* DISK_QUARANTINES_PER_HOUR bounds the restarts. */
         code = run_once(c, dev, fd != STDERR_FILENO);
     } while (code < 0);
+    log_relay_flush();
     return code;
 }
 
@@ -361,17 +368,21 @@ is_unconfigured(const char *config)
 }
 
 /* Reports a configuration error as a log event when starting a node, and as plain text
- * for an offline command. */
-static void
-report_config_error(const struct arguments *a, const char *error)
+ * for an offline command. Returns the exit code. The systemd unit does not restart a node after
+ * status 2, so a file that cannot be read yet has status 1. */
+static int
+report_config_error(const struct arguments *a, enum status st, const char *error)
 {
+    bool is_offline = a->is_value_check || a->is_check || a->is_init || a->is_join ||
+                      a->is_recovery || a->data.dir != NULL || a->data.index != 0 ||
+                      a->backup.file != NULL;
     if (a->is_value_check) /* holdfastctl reports the error, without the temporary file's name. */
         (void)fputs(error + strcspn(error, " ") + 1, stdout);
-    else if (a->is_check || a->is_init || a->is_join || a->is_recovery || a->data.dir != NULL ||
-             a->data.index != 0 || a->backup.file != NULL)
+    else if (is_offline)
         (void)fprintf(stderr, "holdfastd: %s\n", error);
     else
         log_event(LOG_ERROR, "config.refused", "detail=%s consequence=exiting", log_quote(error));
+    return !is_offline && st == ST_INVALID ? 2 : 1;
 }
 
 /* Completes --check-values after the configuration has been read. holdfastctl reports the errors. */
@@ -420,12 +431,12 @@ main(int argc, char **argv)
         return 2;
     }
     umask(077);
-    if (arguments.config != NULL &&
-        config_read(arguments.config, error, sizeof error, &c) != ST_OK) {
+    enum status st =
+        arguments.config != NULL ? config_read(arguments.config, error, sizeof error, &c) : ST_OK;
+    if (st != ST_OK) {
         if (is_unconfigured(arguments.config))
             (void)snprintf(error + strlen(error), sizeof error - strlen(error), ". " SETUP_HINT);
-        report_config_error(&arguments, error);
-        return 1;
+        return report_config_error(&arguments, st, error);
     }
     int code = 0;
     arguments.data.config = c;

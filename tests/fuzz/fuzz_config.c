@@ -200,7 +200,7 @@ check_line_number(const char *error, struct slice text)
 static void
 check_refusal(const char *error, enum status status, struct slice text)
 {
-    require(status == ST_INVALID);
+    require(status == ST_INVALID || (status == ST_NOTFOUND && strstr(error, "-file: ") != NULL));
     require(memchr(error, '\0', ERROR_BYTES) != NULL);
     require(strncmp(error, path, strlen(path)) == 0);
     require(error[strlen(path)] == ':' && strlen(error) > strlen(path) + 2);

@@ -133,7 +133,7 @@ log_crash(void)
     }
     text[size > 0 ? size - 1 : 0] = '\0';
     (void)prctl(PR_GET_NAME, thread);
-    log_use_relay(NULL);
+    log_relay_bypass();
     log_event(LOG_ERROR, "process.crashed",
               "signal=SIG%s thread=%s version=%s build_id=%s backtrace=\"%s\"",
               sigabbrev_np(crash.signal), log_quote(thread), log_quote(version_text()),
@@ -210,7 +210,7 @@ crash_log_prepare_abort(void)
     int none = 0;
     if (atomic_compare_exchange_strong(&crash.signal, &none, SIGABRT))
         start_deadline();
-    log_use_relay(NULL);
+    log_relay_bypass();
 }
 
 void

@@ -19,8 +19,8 @@ void crash_log_init(void);
  * nothing if the thread has one. thread_create() calls it, but the threads of libraries need it. */
 void crash_log_prepare_thread(void);
 
-/* Call this before logging the reason for an abort(). Makes the calling thread write to the log
- * directly, and ends the process with SIGABRT after a short time, even if that write blocks. */
+/* Call this before logging the reason for an abort(). Flushes the log, makes the calling thread
+ * write to it directly, and ends the process with SIGABRT after a short time, even if that write blocks. */
 void crash_log_prepare_abort(void);
 
 /* Fills ret_set with all signals except those that the handler must receive. */

@@ -698,10 +698,6 @@ apply_to_service(struct install *in)
     if (is_renewal && strcmp(state, "inactive") == 0)
         return CTL_DONE;
     enum ctl_exit code = is_renewal ? CTL_DONE : systemctl(in, "enable");
-    /* reset-failed clears systemd's limit on restarts. The command fails harmlessly if the
-     * unit is not loaded. */
-    bool is_reset = setup_run("systemctl reset-failed holdfast.service", "", 0, state);
-    (void)is_reset;
     if (code == CTL_DONE)
         code = systemctl(in, "start");
     in->is_running = code == CTL_DONE;

@@ -2,7 +2,7 @@
 // The slow-disk drill, whose script mounts WORK/disk2. Each scenario has a new cluster, which node 2 leads.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { readFileSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { closeSync, openSync, readFileSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Connection } from "../../e2e/lib/amqp.mjs";
 import { Cluster, sleep, until } from "../../e2e/lib/harness.mjs";
@@ -35,8 +35,8 @@ async function consume() {
   });
 }
 
-async function frozen(name, set) {
-  await up({ "data-dir": join(work, "disk{id}", name), ...set });
+async function frozen() {
+  await up({ "data-dir": join(work, "disk{id}", "plain") });
   const node = cluster.info.nodes[1];
   const ready = async () => (await fetch(`${node.metrics}/readyz`)).status;
   cluster.ctl(2, "queue", "create", "empty");
@@ -89,20 +89,23 @@ async function frozenFollower() {
 
 /** Blocks the leader's core thread for 5 s, in a cluster whose other nodes cannot take over in that time. */
 async function keepsClients(nodes, set) {
-  const log = join(disk, `kept${nodes}-{id}`);
-  cluster = await Cluster.up({ nodes, set: { "election-timeout-ms": 1000, "log-file": log, ...set } });
+  cluster = await Cluster.up({ nodes, set: { "election-timeout-ms": 1000, ...set } });
   const node = (await cluster.waitLeader()) - 1;
   const client = await cluster.publisher({ node });
+  const pem = inNode(node + 1, "cluster.pem");
   let published;
+  renameSync(pem, `${pem}.saved`);
+  execFileSync("mkfifo", [pem]);
   try {
-    execFileSync("fsfreeze", ["-f", disk]);
-    process.kill(cluster.pids()[node], "SIGHUP"); // The core thread logs the reload.
+    process.kill(cluster.pids()[node], "SIGHUP"); // The core thread blocks when it opens the pipe.
     await sleep(1000);
     published = publish(client);
     assert.ok(await Promise.race([published, sleep(4000).then(() => true)]), "the core thread was not blocked");
     assert.equal((await fetch(`${cluster.info.nodes[node].sqs}/readyz`)).status, 503);
   } finally {
-    execFileSync("fsfreeze", ["-u", disk]);
+    renameSync(pem, `${pem}.pipe`);
+    renameSync(`${pem}.saved`, pem);
+    closeSync(openSync(`${pem}.pipe`, "r+"));
   }
   await published;
   return "still connected";
@@ -140,8 +143,20 @@ async function slowerFsync(ms) {
 
 const PAGED = { "resident-bytes": 1 << 20 };
 const scenarios = {
-  frozen: () => frozen("plain"),
-  "frozen-log": () => frozen("logged", { "log-file": join(work, "disk{id}", "log"), "log-level": "debug" }),
+  frozen,
+  async "frozen-log"() {
+    await up({ "log-file": join(disk, "log{id}"), "log-level": "debug" });
+    const client = await cluster.publisher({ node: 1 });
+    try {
+      execFileSync("fsfreeze", ["-f", disk]);
+      for (const pid of cluster.pids()) process.kill(pid, "SIGHUP");
+      await sleep(4000);
+      await publish(client);
+    } finally {
+      execFileSync("fsfreeze", ["-u", disk]);
+    }
+    return "still serving";
+  },
   "frozen-follower": frozenFollower,
   "frozen-single": () => keepsClients(1),
   "frozen-pair": () => keepsClients(2),

@@ -2,8 +2,9 @@
 // name that the man page lists.
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { execFileSync, spawnSync } from "node:child_process";
-import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import fs, { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import net from "node:net";
 import { join } from "node:path";
 import { after, test } from "node:test";
@@ -123,12 +124,13 @@ test("startup errors are logged in the same format", () => {
     const file = join(cluster.dir, `${name}.conf`);
     writeFileSync(file, text);
     const r = spawnSync(server, ["--config", file], { encoding: "utf8", timeout: 60000 });
-    assert.equal(r.status, 1, name);
+    assert.equal(r.status, name === "unknown" ? 2 : 1, name); // The unit does not restart a node after status 2.
     return r.stderr.split("\n").slice(0, -1);
   };
   for (const [name, text, event] of [
     ["unknown", `${config}\nnonsense = "5\n`, "config.refused"],
     ["nodata", config.replace(/^data-dir.*$/m, "data-dir = /nonexistent/data"), "disk.refused"],
+    ["nosecret", config.replace(/^cluster-token.*$/m, "cluster-token-file = /nonexistent/token"), "config.refused"],
     ["nolog", `${config}log-file = /nonexistent/log\n`, "log.unwritable"],
     ["noport", config.replace(/^metrics-listen.*$/m, "metrics-listen = 192.0.2.1:9463"), "metrics.failed"],
   ]) {
@@ -150,4 +152,60 @@ test("startup errors are logged in the same format", () => {
   appendFileSync(join(cluster.dir, "elsewhere"), "");
   assert.ok(readFileSync(join(cluster.dir, "elsewhere"), "utf8").split("\n").slice(0, -1).map(parseLogfmt).length > 0);
   assert.ok(execFileSync(server, ["--version"], { encoding: "utf8" }).startsWith("holdfastd "));
+});
+
+/** Restarts a new single node as a child process, with further settings and the given standard error. */
+async function startAlone(t, settings, openStderr = () => "ignore") {
+  const cluster = await Cluster.up({ nodes: 1 });
+  clusters.push(cluster);
+  cluster.run("kill", "1");
+  const config = join(cluster.info.nodes[0].dir, "holdfast.conf");
+  appendFileSync(config, settings(cluster.dir));
+  const child = spawn(server, ["--config", config], { stdio: ["ignore", "ignore", openStderr(cluster.dir)] });
+  t.after(() => child.kill("SIGKILL"));
+  const publisher = await until(() => cluster.publisher());
+  t.after(() => publisher.drop());
+  return { cluster, child, publisher, exit: once(child, "exit") };
+}
+
+for (const [signal, status] of [
+  ["SIGTERM", [0, null]],
+  ["SIGABRT", [null, "SIGABRT"]],
+])
+  test(`a node whose log pipe is full starts, confirms messages and ends after ${signal}`, async (t) => {
+    const fullPipe = (dir) => {
+      execFileSync("mkfifo", [join(dir, "pipe")]);
+      const filler = fs.openSync(join(dir, "pipe"), fs.constants.O_RDWR | fs.constants.O_NONBLOCK);
+      t.after(() => fs.closeSync(filler));
+      assert.throws(() => {
+        for (;;) fs.writeSync(filler, Buffer.alloc(4096));
+      }, /EAGAIN/);
+      return fs.openSync(join(dir, "pipe"), "w");
+    };
+    const { child, publisher, exit } = await startAlone(t, () => "", fullPipe);
+    assert.equal((await publisher.ask({ body: "x", durability: 2 })).status, "Success.");
+    await publisher.drop();
+    child.kill(signal);
+    assert.deepEqual(await exit, status);
+  });
+
+test("the log file is opened again after a rotation, and the old one is kept if that fails", async (t) => {
+  const { cluster, child, exit } = await startAlone(t, (dir) => `log-file = ${dir}/logs.txt\n`);
+  const file = join(cluster.dir, "logs.txt");
+  const reloadsInto = async (path) => {
+    const count = () => (fs.existsSync(path) ? readFileSync(path, "utf8").split("event=certificate.").length : 1);
+    const before = count();
+    child.kill("SIGHUP");
+    await until(() => count() > before);
+  };
+  fs.renameSync(file, `${file}.1`);
+  await reloadsInto(file);
+  fs.renameSync(file, `${file}.2`);
+  fs.mkdirSync(file);
+  await reloadsInto(`${file}.2`);
+  await until(() => readFileSync(`${file}.2`, "utf8").includes("event=log.unwritable"));
+  fs.rmdirSync(file);
+  child.kill("SIGTERM");
+  await exit;
+  assert.match(readFileSync(file, "utf8"), /event=node.stopped clean=yes/);
 });

@@ -268,20 +268,32 @@ START_TEST(flood_logs_one_line_and_a_suppressed_count)
 }
 END_TEST
 
-START_TEST(a_relay_keeps_a_bounded_number_of_lines_while_the_log_hangs)
+/* The lines have an odd size, so that one of them wraps around the end of the ring. */
+START_TEST(a_relay_drops_and_counts_lines_while_the_log_hangs)
 {
     static char text[1 << 16];
-    ssize_t capacity = fcntl(ends[1], F_SETPIPE_SZ, (int)sizeof text);
-    ck_assert_int_eq(write(ends[1], text, sizeof text), capacity);
-    struct log_relay *relay = log_relay_new(ends[1]);
-    for (unsigned i = 0; i < LOG_RELAY_BYTES; i++)
-        log_relay_write(relay, slice_of("0123456789abcde\n", 16));
-    for (size_t left = sizeof text + LOG_RELAY_BYTES; left > 0; left -= 16)
-        if (read(ends[0], text, 16) != 16)
-            ck_abort();
-    ck_assert_str_eq(text, "0123456789abcde\n");
-    log_relay_free(relay);
-    ck_assert_str_eq(logged(), "");
+    const unsigned kept = LOG_RELAY_BYTES / 11;
+    char line[256];
+    char wanted[16];
+    FILE *log = fdopen(dup(ends[0]), "r");
+    ck_assert_int_eq(fcntl(ends[1], F_SETPIPE_SZ, (int)sizeof text), sizeof text);
+    ck_assert_int_eq(fcntl(ends[1], F_SETFL, _i == 0 ? 0 : O_NONBLOCK), 0);
+    ck_assert_int_eq(log_relay_start(ends[1], NULL), 0);
+    for (unsigned round = 1; round <= 2; round++) {
+        ck_assert_int_eq(write(ends[1], text, sizeof text), sizeof text);
+        for (unsigned i = 0; i < kept + 7; i++)
+            ck_assert(log_relay_write(slice_of(line, (size_t)snprintf(line, 16, "%010u\n", i))));
+        ck_assert_uint_eq(log_relay_dropped(), 7ull * round);
+        ck_assert_uint_eq(fread(text, 1, sizeof text, log), sizeof text);
+        for (unsigned i = 0; i < kept; i++) {
+            (void)snprintf(wanted, sizeof wanted, "%010u\n", i);
+            if (fgets(line, sizeof line, log) == NULL || strcmp(line, wanted) != 0)
+                ck_abort_msg("expected %s", wanted);
+        }
+        check_matches(fgets(line, sizeof line, log), " event=log.dropped lines=7\n$");
+        log_relay_flush();
+    }
+    (void)fclose(log);
 }
 END_TEST
 
@@ -309,7 +321,7 @@ suite_log(void)
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     for (size_t i = 0; i < COUNT_OF(tests); i++)
         tcase_add_test(tcase, tests[i]);
-    tcase_add_test(tcase, a_relay_keeps_a_bounded_number_of_lines_while_the_log_hangs);
+    tcase_add_loop_test(tcase, a_relay_drops_and_counts_lines_while_the_log_hangs, 0, 2);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -117,7 +117,8 @@ START_TEST(the_reason_for_the_abort_bypasses_the_log_relay)
     pid_t child = fork();
     if (child == 0) {
         log_init(ends[1], 0, LOG_ERROR);
-        log_use_relay(log_relay_new(open("/dev/null", O_WRONLY)));
+        if (log_relay_start(open("/dev/null", O_WRONLY), NULL) != 0)
+            _exit(1);
         mem_free(mem_alloc(too_much));
         _exit(0);
     }

@@ -420,7 +420,8 @@ START_TEST(unusable_secret_is_rejected_without_showing_it)
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         char error[256] = "";
         struct config *c = NULL;
-        ck_assert_int_eq(read_with_token(cases[i][0], error, sizeof error, &c), ST_INVALID);
+        ck_assert_int_eq(read_with_token(cases[i][0], error, sizeof error, &c),
+                         strstr(cases[i][1], "No such file") != NULL ? ST_NOTFOUND : ST_INVALID);
         ck_assert_msg(strstr(error, cases[i][1]) != NULL, "%s", error);
         ck_assert_ptr_null(strstr(error, "hunter2"));
     }
