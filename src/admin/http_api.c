@@ -69,9 +69,9 @@ put_header(struct http_response *r, unsigned status, const char *media_type)
         bytes_put_text(&r->headers, "Retry-After: 1\r\n");
 }
 
-/* Writes an error response. Always returns NULL, which ends the exchange. */
-static struct admin_request *
-fail(struct http_exchange *x, unsigned status, const char *reason)
+/* `unavailable` is NULL, or says why this node has not run a request that another one may run. */
+static void
+put_error(struct http_exchange *x, unsigned status, const char *reason, const char *unavailable)
 {
     struct json_writer w;
     put_header(&x->response, status, "application/json");
@@ -83,8 +83,17 @@ fail(struct http_exchange *x, unsigned status, const char *reason)
                  : status == 503                ? EXIT_NO_LEADER
                  : status == 429                ? EXIT_REFUSED
                                                 : EXIT_USAGE);
+    if (unavailable != NULL)
+        json_put_string(&w, "unavailable", unavailable);
     json_object_end(&w);
     bytes_put_u8(&x->response.body, '\n');
+}
+
+/* Writes an error response. Always returns NULL, which ends the exchange. */
+static struct admin_request *
+fail(struct http_exchange *x, unsigned status, const char *reason)
+{
+    put_error(x, status, reason, NULL);
     return NULL;
 }
 
@@ -286,9 +295,10 @@ admit(struct http_exchange *x, struct admin_request *q)
         x->delay_ms = LOGIN_RETRY_MS;
         return q;
     } else if (x->keys->is_suspended) {
-        (void)fail(x, 503, x->keys->is_blank ? ACCESS_BLANK_REFUSAL : ACCESS_SUSPENDED_REFUSAL);
+        put_error(x, 503, x->keys->is_blank ? ACCESS_BLANK_REFUSAL : ACCESS_SUSPENDED_REFUSAL,
+                  x->keys->is_blank ? ACCESS_BLANK_REFUSAL : x->keys->suspension);
     } else if (x->keys->may_be_old) {
-        (void)fail(x, 503, ACCESS_OLD_REFUSAL);
+        put_error(x, 503, ACCESS_OLD_REFUSAL, ACCESS_OLD_REFUSAL);
     } else if (q->sign_in.is_used) {
         (void)fail(x, 403, PROXY_REFUSAL);
     } else {

@@ -6,6 +6,9 @@
 #include "base/minmax.h"
 #include "base/now.h"
 
+#include <stdio.h>
+#include <string.h>
+
 /* A smaller change of the measured offset does not cause a new copy. */
 #define OFFSET_JITTER_MS 100
 
@@ -15,6 +18,8 @@ keyring_init(struct keyring *k)
     (void)pthread_mutex_init(&k->lock, NULL);
     k->keys = access_keys_new(0);
     k->keys->is_suspended = true;
+    (void)snprintf(k->suspension, sizeof k->suspension, "the node is starting");
+    memcpy(k->keys->suspension, k->suspension, sizeof k->suspension);
     k->has_logged_suspension = false;
     /* A newly created replicated state also has no keys and an access_version of 0. */
     k->version = 0;
@@ -95,13 +100,15 @@ keyring_sync(struct keyring *k,
              bool is_suspended)
 {
     bool is_changed = k->keys->is_suspended != is_suspended || k->version != s->access_version ||
-                      wall_ms >= k->keys->expires_ms;
+                      wall_ms >= k->keys->expires_ms ||
+                      (is_suspended && strcmp(k->keys->suspension, k->suspension) != 0);
     if (k->keys->is_suspended != is_suspended)
         log_suspension(k, is_suspended);
     if (is_changed) {
         struct access_keys *fresh = is_suspended ? access_keys_new(0) : copy_keys(k, s, wall_ms);
         fresh->is_suspended = is_suspended;
         fresh->is_blank = k->is_blank;
+        memcpy(fresh->suspension, k->suspension, sizeof k->suspension);
         k->version = s->access_version;
         replace_keys(k, fresh);
     }

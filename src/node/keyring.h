@@ -16,6 +16,8 @@ struct keyring {
     /* True if keys.suspended was logged and keys.resumed has not followed yet. Core
      * thread only. */
     bool has_logged_suspension;
+    /* The text for access_keys.suspension, which the core thread sets before keyring_sync(). */
+    char suspension[ACCESS_SUSPENSION_BYTES];
     /* The monotonic time from which the keys may be out of date. It advances only after `keys`. */
     _Atomic uint64_t current_until_ms;
     uint64_t time_offset_ms; /* See keyring_set_time_offset(). */

@@ -90,6 +90,8 @@ struct access_key {
     char patterns[ACCESS_RULES_BYTES]; /* The patterns of all rules, without separators. */
 };
 
+#define ACCESS_SUSPENSION_BYTES 256
+
 struct access_keys {
     _Atomic uint32_t refs;
     uint32_t count;
@@ -100,6 +102,8 @@ struct access_keys {
      * no access key. The set is then empty. */
     bool is_suspended;
     bool is_blank; /* True if this node has no data yet. The set is then suspended. */
+    /* If the set is suspended, what the node knows of the cause. Any client may learn it. */
+    char suspension[ACCESS_SUSPENSION_BYTES];
     /* The earliest time at which a key or the previous secret of a key expires, or
      * UINT64_MAX. The set must be rebuilt at that time. */
     uint64_t expires_ms;

@@ -7,6 +7,7 @@
 #include "ctl/cli/folded.h"
 #include "ctl/cli/terminal.h"
 #include "ctl/commands/commands.h"
+#include "ctl/transport/https.h"
 #include "ctl/transport/socket.h"
 
 #include <inttypes.h>
@@ -522,12 +523,27 @@ make_status(struct control_reply *a)
     a->text = text;
 }
 
+/* Prints one line for each address if no node can serve. */
+static void
+print_states(const struct options *o)
+{
+    const char *at = o->state->https != NULL && !o->is_json ? o->state->https->states : "";
+    while (*at != '\0') {
+        const char *end = strstr(at, HTTPS_SEPARATOR);
+        size_t size = end != NULL ? (size_t)(end - at) : strlen(at);
+        ctl_write(stdout, slice_of(at, size));
+        (void)fputs(end != NULL ? "\n" : "\n\n", stdout);
+        at += size + (end != NULL ? strlen(HTTPS_SEPARATOR) : 0);
+    }
+}
+
 enum ctl_exit
 ctl_status(const struct options *o, char **argv)
 {
     struct control_reply reply;
     (void)argv;
     enum ctl_exit code = control_request(o, STATUS_QUEUES.words, &reply);
+    print_states(o);
     if (code != CTL_DONE)
         return code;
     if (!o->is_json && reply.exit == CTL_DONE)

@@ -1,14 +1,21 @@
 /* Posts one request with libcurl.
  *
  * Each address gets its own transfer, and the transfers start at intervals as in client/connect.h.
- * The first one that completes its TLS handshake sends the request. No other transfer may send it,
- * so a command runs at most once. Redirects are not followed, so the access key goes only to the
- * given URLs.
+ * If there are several addresses, they race twice:
+ *
+ *   1. Probes ask for /readyz, and the first node that is ready wins.
+ *   2. That node gets the request. Some commands need no leader, so if no node is ready, the
+ *      request goes to the first one that has answered and completes another TLS handshake.
+ *
+ * Another transfer may send the request only if the node has replied that it did not run it, so a
+ * command runs at most once. Redirects are not followed, so the access key goes only to the given
+ * URLs.
  *
  * libcurl runs only while the caller waits for data, which bounds the buffer of a streamed reply. */
 #include "ctl/transport/https.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "base/now.h"
 #include "client/connect.h"
 #include "client/dial.h"
@@ -26,7 +33,10 @@
 #include <string.h>
 
 #define REFUSAL_MAX 65536
-#define RETRY_MS    500 /* The delay after a connection was lost during its handshake. */
+#define RETRY_MS    500  /* The delay after a connection was lost during its handshake. */
+#define READY_MS    1000 /* The time for which a ready node is not probed again. */
+/* After one node has answered, the others have this long from the start of their transfers. */
+#define PATIENCE_MS 3000
 #define NEVER       UINT64_MAX
 
 /* The transfer for one address. */
@@ -37,10 +47,14 @@ struct attempt {
     CURL *curl;        /* NULL until the attempt starts. */
     struct curl_slist *connect_to;
     bool is_running;
+    uint64_t begun_ms; /* The time at which the attempt first started in this race. */
     uint64_t retry_ms; /* The time at which the attempt starts again, or NEVER. */
     CURLcode result;   /* The result of the last run that has ended. */
     char error[CURL_ERROR_SIZE];
     struct client_tls_error certificate;
+    bool has_connected;
+    bool is_excluded;              /* True if the address takes no part in further races. */
+    char state[HTTPS_STATE_BYTES]; /* Why the node cannot serve, if it has said so. */
 };
 
 struct https {
@@ -50,8 +64,10 @@ struct https {
     struct bytes request;
     struct attempt attempts[CONNECT_ATTEMPTS_MAX];
     size_t count;
+    bool is_probing;
+    bool has_answer;        /* True once a node has said that it cannot serve. */
     uint64_t next_ms;       /* The time at which the next new attempt starts. */
-    struct attempt *winner; /* The attempt that sends the request, or NULL. */
+    struct attempt *winner; /* The attempt that has won the current race, or NULL. */
     long status;            /* The HTTP status, or 0 before the response. */
     struct bytes in;        /* The part of the body that the caller has not yet read. */
 };
@@ -202,6 +218,9 @@ connected_cb(void *context, char *remote_ip, char *local_ip, int remote_port, in
 {
     struct attempt *a = context;
     (void)remote_ip, (void)local_ip, (void)remote_port, (void)local_port;
+    a->has_connected = true;
+    if (a->https->is_probing)
+        return CURL_PREREQFUNC_OK;
     if (a->https->winner != NULL)
         return CURL_PREREQFUNC_ABORT;
     a->https->winner = a;
@@ -248,19 +267,13 @@ create_transfer(struct attempt *a)
     a->connect_to = curl_slist_append(NULL, text);
     a->curl = curl_easy_init();
     assert(a->connect_to != NULL && a->curl != NULL);
-    format_address(expected_name(a->https, &a->url), a->url.port, address);
-    (void)snprintf(text, sizeof text, "https://%s/v1/control", address);
-    SET(a, CURLOPT_URL, text);
     SET(a, CURLOPT_CONNECT_TO, a->connect_to);
     if (proxy_variable(a->https, &a->url) == NULL)
         SET(a, CURLOPT_PROXY, "");
     configure_tls(a, h->target->ca);
     SET(a, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
-    SET(a, CURLOPT_HTTPHEADER, h->headers);
-    SET(a, CURLOPT_USERNAME, h->target->key.id);
-    SET(a, CURLOPT_PASSWORD, h->target->key.secret);
-    SET(a, CURLOPT_POSTFIELDS, h->request.data);
-    SET(a, CURLOPT_POSTFIELDSIZE, (long)h->request.size);
+    /* libcurl would repeat a request whose reused connection closes. */
+    SET(a, CURLOPT_FORBID_REUSE, 1L);
     SET(a, CURLOPT_PREREQFUNCTION, connected_cb);
     SET(a, CURLOPT_PREREQDATA, (void *)a);
     SET(a, CURLOPT_WRITEFUNCTION, body_cb);
@@ -270,10 +283,33 @@ create_transfer(struct attempt *a)
 }
 
 static void
+set_request(struct attempt *a)
+{
+    const struct https *h = a->https;
+    char address[HTTPS_NAME_BYTES];
+    char url[HTTPS_NAME_BYTES + 32];
+    format_address(expected_name(h, &a->url), a->url.port, address);
+    (void)snprintf(url, sizeof url, "https://%s/%s", address,
+                   h->is_probing ? "readyz" : "v1/control");
+    SET(a, CURLOPT_URL, url);
+    SET(a, CURLOPT_NOBODY, (long)h->is_probing);
+    if (h->is_probing)
+        return;
+    SET(a, CURLOPT_HTTPHEADER, h->headers);
+    SET(a, CURLOPT_USERNAME, h->target->key.id);
+    SET(a, CURLOPT_PASSWORD, h->target->key.secret);
+    SET(a, CURLOPT_POSTFIELDS, h->request.data);
+    SET(a, CURLOPT_POSTFIELDSIZE, (long)h->request.size);
+}
+
+static void
 start_attempt(struct attempt *a)
 {
     if (a->curl == NULL)
         create_transfer(a);
+    set_request(a);
+    a->state[0] = '\0';
+    a->has_connected = false;
     a->retry_ms = NEVER;
     a->is_running = curl_multi_add_handle(a->https->multi, a->curl) == CURLM_OK;
     assert(a->is_running);
@@ -286,6 +322,20 @@ is_lost(const struct attempt *a)
 {
     return a->result == CURLE_SSL_CONNECT_ERROR &&
            (strstr(a->error, "SSL routines") == NULL || strstr(a->error, "unexpected eof") != NULL);
+}
+
+/* A proxy in front of the admin port may not pass /readyz on, so only 503 counts against a node. */
+static void
+end_probe(struct https *h, struct attempt *a)
+{
+    long status = 0;
+    (void)curl_easy_getinfo(a->curl, CURLINFO_RESPONSE_CODE, &status);
+    if (status == 503) {
+        (void)snprintf(a->state, sizeof a->state, "the node is not ready");
+        h->has_answer = true;
+    } else if (status != 0 && h->winner == NULL) {
+        h->winner = a;
+    }
 }
 
 /* Waits for network activity or until wake_ms, and advances the transfers. */
@@ -306,8 +356,10 @@ advance(struct https *h, uint64_t wake_ms)
         a->retry_ms = is_lost(a) ? now_monotonic_ms() + RETRY_MS : NEVER;
         stop_attempt(a);
         h->next_ms = 0;
+        if (h->is_probing)
+            end_probe(h, a);
     }
-    if (h->winner != NULL)
+    if (h->winner != NULL && !h->is_probing)
         (void)curl_easy_getinfo(h->winner->curl, CURLINFO_RESPONSE_CODE, &h->status);
 }
 
@@ -336,7 +388,8 @@ fail_port(const struct options *o, const char *sign)
 }
 
 /* Reports an HTTP error. A body of the form {"error":"...","exit":N} distinguishes an
- * admin port from other servers. */
+ * admin port from other servers. If the node has not run the command because of its own state,
+ * prints nothing and excludes its address. */
 static enum ctl_exit
 fail_refused(const struct options *o, struct https *h)
 {
@@ -351,8 +404,14 @@ fail_refused(const struct options *o, struct https *h)
     if (reply_parse(slice_of(body.data, body.size), &parsed) &&
         reply_copy_text(&parsed, "error", error, sizeof error))
         code = reply_u64(&parsed, "exit");
+    struct attempt *a = h->winner;
+    a->is_excluded = code == CTL_NO_LEADER &&
+                     reply_copy_text(&parsed, "unavailable", a->state, sizeof a->state) &&
+                     a->state[0] != '\0';
     json_object_fini(&parsed);
     bytes_fini(&body);
+    if (a->is_excluded)
+        return CTL_NO_LEADER;
     if (code == CTL_DONE || code > CTL_TIMEOUT) {
         (void)snprintf(error, sizeof error, "HTTP status %ld", h->status);
         return fail_port(o, error);
@@ -384,7 +443,18 @@ wait_for_status(const struct options *o, struct https *h)
 
 /* --- Connecting --- */
 
-/* Appends the address and the reason why the attempt has not connected. */
+static bool
+shares_url(const struct attempt *a)
+{
+    const struct https *h = a->https;
+    for (const struct attempt *b = h->attempts; b < h->attempts + h->count; b++)
+        if (b != a && strcmp(a->url.host, b->url.host) == 0 &&
+            strcmp(a->url.port, b->url.port) == 0)
+            return true;
+    return false;
+}
+
+/* Appends the address and the reason why it cannot serve. */
 static void
 explain_attempt(struct attempt *a, struct bytes *out)
 {
@@ -399,13 +469,19 @@ explain_attempt(struct attempt *a, struct bytes *out)
     long error = 0;
     (void)curl_easy_getinfo(a->curl, CURLINFO_OS_ERRNO, &error);
     format_address(a->url.host, a->url.port, name);
-    bytes_printf(out, "%s: ", name);
-    if (a->result == CURLE_PEER_FAILED_VERIFICATION) {
+    bytes_put_text(out, name);
+    if (a->https->has_answer && shares_url(a))
+        bytes_printf(out, " (%s)", a->address);
+    bytes_put_text(out, ": ");
+    if (a->state[0] != '\0') {
+        bytes_put_text(out, a->state);
+    } else if (a->result == CURLE_PEER_FAILED_VERIFICATION) {
         if (a->certificate.error == X509_V_OK) /* libcurl checks the name after the chain. */
             a->certificate.error = X509_V_ERR_HOSTNAME_MISMATCH;
         client_tls_explain(&a->certificate, &wanted, out);
     } else if (a->result == CURLE_OK) {
-        bytes_put_text(out, "timed out while connecting");
+        bytes_printf(out, "timed out %s",
+                     a->has_connected ? "waiting for the node" : "while connecting");
     } else if (is_lost(a)) {
         bytes_put_text(out, "the connection was lost during the handshake");
     } else if (a->result == CURLE_SSL_CONNECT_ERROR) {
@@ -421,72 +497,166 @@ explain_attempt(struct attempt *a, struct bytes *out)
         bytes_printf(out, " (%s applies unless no_proxy lists %s)", proxy, wanted.host);
 }
 
-/* Reports each distinct failure of the attempts that have started. */
+/* Writes each distinct failure of the attempts that have started to `out`. */
+static void
+explain_attempts(struct https *h, char out[HTTPS_STATES_BYTES])
+{
+    out[0] = '\0';
+    for (struct attempt *a = h->attempts; a < h->attempts + h->count; a++) {
+        struct bytes one = {0};
+        size_t used = strlen(out);
+        if (a->curl == NULL)
+            continue;
+        explain_attempt(a, &one);
+        if (memmem(out, used, one.data, one.size) == NULL)
+            (void)snprintf(out + used, HTTPS_STATES_BYTES - used, "%s%.*s",
+                           used > 0 ? HTTPS_SEPARATOR : "", (int)one.size, (char *)one.data);
+        bytes_fini(&one);
+    }
+}
+
 static enum ctl_exit
 fail_connect(const struct options *o, struct https *h)
 {
     enum ctl_exit code = CTL_UNREACHABLE;
-    struct bytes all = {0};
-    for (size_t i = 0; i < h->count && h->target->ca != NULL; i++)
-        if (h->attempts[i].result == CURLE_SSL_CACERT_BADFILE)
+    char all[HTTPS_STATES_BYTES];
+    for (const struct attempt *a = h->attempts; a < h->attempts + h->count; a++) {
+        if (a->result == CURLE_SSL_CACERT_BADFILE && h->target->ca != NULL)
             return ctl_fail(o, CTL_FAILED, "%s: cannot load a PEM certificate", h->target->ca);
-    for (struct attempt *a = h->attempts; a < h->attempts + h->count; a++) {
-        struct bytes one = {0};
-        if (a->curl == NULL)
-            continue;
-        if (a->result == CURLE_OK)
+        if (a->curl != NULL && a->result == CURLE_OK)
             code = CTL_TIMEOUT;
-        explain_attempt(a, &one);
-        if (all.size == 0 || memmem(all.data, all.size, one.data, one.size) == NULL)
-            bytes_printf(&all, "%s%.*s", all.size > 0 ? "; " : "", (int)one.size, (char *)one.data);
-        bytes_fini(&one);
     }
-    (void)ctl_fail(o, code, "%.*s", (int)all.size, (const char *)all.data);
-    bytes_fini(&all);
-    return code;
+    explain_attempts(h, all);
+    if (!h->has_answer)
+        return ctl_fail(o, code, "%s", all);
+    memcpy(h->target->states, all, sizeof all);
+    return ctl_fail(o, CTL_NO_LEADER,
+                    HTTPS_NO_NODE ": %s. 'holdfastctl problems' on a node's control socket works "
+                                  "without a leader",
+                    all);
 }
 
-/* Runs the attempts until one has connected, all have failed, or the deadline has passed. */
-static void
-find_winner(struct https *h, uint64_t deadline_ms)
+/* Returns the time at which a race stops waiting for an attempt that has started. */
+static uint64_t
+attempt_deadline(const struct attempt *a, uint64_t deadline_ms)
 {
+    return a->https->has_answer ? min_u64(deadline_ms, a->begun_ms + PATIENCE_MS) : deadline_ms;
+}
+
+/* Starts the retries that are due. Returns the time at which one of the started attempts needs
+ * attention, or NEVER if all of them have ended or timed out. */
+static uint64_t
+check_attempts(struct https *h, uint64_t now, uint64_t deadline_ms)
+{
+    uint64_t wake_ms = NEVER;
+    for (struct attempt *a = h->attempts; a < h->attempts + h->count; a++) {
+        if (now >= attempt_deadline(a, deadline_ms))
+            continue;
+        if (now >= a->retry_ms)
+            start_attempt(a);
+        wake_ms = min_u64(wake_ms, a->is_running ? attempt_deadline(a, deadline_ms) : a->retry_ms);
+    }
+    return wake_ms;
+}
+
+/* Runs the attempts until one has won, all have failed, or --timeout has passed. If `only` is not
+ * NULL, no other attempt runs. */
+static void
+race(const struct options *o, struct https *h, const struct attempt *only)
+{
+    uint64_t deadline_ms = now_monotonic_ms() + o->timeout_secs * 1000;
     size_t started = 0;
+    h->winner = NULL;
+    h->next_ms = 0;
+    h->status = 0;
     do {
         uint64_t now = now_monotonic_ms();
-        if (started < h->count && now >= h->next_ms) {
-            start_attempt(&h->attempts[(h->target->next_address + started++) % h->count]);
+        while (started < h->count && now >= h->next_ms) {
+            struct attempt *a = &h->attempts[(h->target->next_address + started++) % h->count];
+            if (a->is_excluded || (only != NULL && a != only))
+                continue;
+            a->begun_ms = now;
+            a->result = CURLE_OK;
+            start_attempt(a);
             h->next_ms = now + CONNECT_NEXT_MS;
         }
-        uint64_t wake_ms = started < h->count ? h->next_ms : NEVER;
-        for (struct attempt *a = h->attempts; a < h->attempts + h->count; a++) {
-            if (now >= a->retry_ms)
-                start_attempt(a);
-            uint64_t due_ms = a->is_running ? deadline_ms : a->retry_ms;
-            wake_ms = due_ms < wake_ms ? due_ms : wake_ms;
-        }
+        uint64_t wake_ms =
+            min_u64(check_attempts(h, now, deadline_ms), started < h->count ? h->next_ms : NEVER);
         if (wake_ms == NEVER)
-            return;
-        advance(h, wake_ms < deadline_ms ? wake_ms : deadline_ms);
+            break;
+        advance(h, min_u64(wake_ms, deadline_ms));
     } while (h->winner == NULL && now_monotonic_ms() < deadline_ms);
-}
-
-static enum ctl_exit
-connect_to_any(const struct options *o, struct https *h)
-{
-    struct dial_address address;
-    struct slice url;
-    for (const char *at = h->target->urls; dial_next_url(&at, &url);)
-        if (dial_parse(url, &address) == NULL)
-            add_url(h, &address);
-    find_winner(h, now_monotonic_ms() + o->timeout_secs * 1000);
-    if (h->winner == NULL)
-        return fail_connect(o, h);
-    for (struct attempt *a = h->attempts; a < h->attempts + h->count; a++)
+    for (struct attempt *a = h->attempts; a < h->attempts + h->count; a++) {
+        a->retry_ms = NEVER;
         if (a != h->winner)
             stop_attempt(a);
-    h->target->next_address = (size_t)(h->winner - h->attempts);
-    format_address(h->winner->url.host, h->winner->url.port, h->target->name);
-    return CTL_DONE;
+    }
+    if (h->winner != NULL)
+        h->target->next_address = (size_t)(h->winner - h->attempts);
+}
+
+/* Returns the address that is tried first if it needs no probe, or else NULL. */
+static struct attempt *
+find_known(struct https *h)
+{
+    const struct https_target *target = h->target;
+    char name[HTTPS_NAME_BYTES];
+    if (h->count <= 1)
+        return h->count == 1 ? h->attempts : NULL;
+    struct attempt *a = &h->attempts[target->next_address % h->count];
+    format_address(a->address, a->url.port, name);
+    return now_monotonic_ms() < target->ready_until_ms && strcmp(name, target->ready) == 0 ? a
+                                                                                           : NULL;
+}
+
+/* Returns a node that is ready. If there is none, returns NULL and excludes the addresses that
+ * would only delay the request. */
+static struct attempt *
+probe(const struct options *o, struct https *h)
+{
+    struct https_target *target = h->target;
+    h->is_probing = true;
+    race(o, h, NULL);
+    h->is_probing = false;
+    if (h->winner != NULL) {
+        format_address(h->winner->address, h->winner->url.port, target->ready);
+        target->ready_until_ms = now_monotonic_ms() + READY_MS;
+        return h->winner;
+    }
+    for (struct attempt *a = h->attempts; a < h->attempts + h->count; a++)
+        /* If no node has answered, the request can reveal that a port is of another kind. */
+        a->is_excluded |=
+            h->has_answer ? a->state[0] == '\0' : !a->has_connected || a->result == CURLE_OK;
+    if (h->has_answer)
+        explain_attempts(h, target->states);
+    return NULL;
+}
+
+/* Sends the request until a node accepts it or may have run it. */
+static enum ctl_exit
+send_to_any(const struct options *o, struct https *h)
+{
+    struct attempt *ready = find_known(h);
+    if (ready == NULL)
+        ready = probe(o, h);
+    for (;;) { /* Each round excludes an address. */
+        race(o, h, ready);
+        if (h->winner != NULL) {
+            format_address(h->winner->url.host, h->winner->url.port, h->target->name);
+            enum ctl_exit code = wait_for_status(o, h);
+            if (!h->winner->is_excluded)
+                return code;
+            stop_attempt(h->winner);
+            bytes_clear(&h->in);
+            h->has_answer = true;
+        } else if (ready == NULL) {
+            return fail_connect(o, h);
+        }
+        if (ready != NULL) {
+            ready->is_excluded = true;
+            ready = probe(o, h);
+        }
+    }
 }
 
 enum ctl_exit
@@ -509,9 +679,13 @@ https_post(const struct options *o, struct slice line, struct https **ret_https)
         h->headers = curl_slist_append(h->headers, headers[i]);
         assert(h->headers != NULL);
     }
-    enum ctl_exit code = connect_to_any(o, h);
-    if (code == CTL_DONE)
-        code = wait_for_status(o, h);
+    struct dial_address address;
+    struct slice url;
+    for (const char *at = h->target->urls; dial_next_url(&at, &url);)
+        if (dial_parse(url, &address) == NULL)
+            add_url(h, &address);
+    h->target->states[0] = '\0';
+    enum ctl_exit code = send_to_any(o, h);
     if (code == CTL_DONE)
         *ret_https = h;
     else

@@ -9,7 +9,11 @@
 
 #include "ctl/transport/access_key.h"
 
-#define HTTPS_NAME_BYTES 272
+#define HTTPS_NAME_BYTES   272
+#define HTTPS_STATE_BYTES  320
+#define HTTPS_STATES_BYTES 4096
+#define HTTPS_SEPARATOR    "; "
+#define HTTPS_NO_NODE      "no node can serve" /* The start of that error message. */
 
 /* The admin ports and the access key for this invocation. The strings are borrowed. */
 struct https_target {
@@ -20,11 +24,17 @@ struct https_target {
     /* The address to try first, which is the last one that responded. */
     size_t next_address;
     char name[HTTPS_NAME_BYTES]; /* That address as "HOST:PORT". */
+    /* The IP address and port of the last node that was ready, and when it must be probed again. */
+    char ready[HTTPS_NAME_BYTES];
+    uint64_t ready_until_ms;
+    /* If the last request found nodes, but none that can serve, this lists each address with its
+     * reason, separated by HTTPS_SEPARATOR. Otherwise it is empty. */
+    char states[HTTPS_STATES_BYTES];
 };
 
 struct https;
 
-/* Connects to o->state->https, posts the line and reads the response header. Returns
+/* Posts the line to a node in o->state->https that can serve, and reads the response header. Returns
  * CTL_DONE if the node accepted the command, and the caller then frees *ret_https. On
  * failure, prints an error and returns the exit code. */
 enum ctl_exit

@@ -4,6 +4,7 @@
  * it sends the access key only to hosts that the user has named. */
 #include "ctl/transport/listeners.h"
 
+#include "base/minmax.h"
 #include "ctl/cli/answer.h"
 #include "ctl/transport/https.h"
 #include "ctl/transport/socket.h"
@@ -89,7 +90,11 @@ listeners_find(const struct options *o,
     char urls[DIAL_URLS_MAX] = "";
     struct dial_address a;
     enum ctl_exit code = CTL_FAILED;
+    bool is_leaderless = false;
+    struct bytes errors = {0};
+    struct options brief = *o;
     bool has_reply = false;
+    brief.timeout_secs = min_u64(o->timeout_secs, PROBE_SECS);
     for (const char *at = o->state->https->urls; next_address(&at, &a);)
         append_url(urls, "https", a.host, a.port);
     ret_urls[0] = '\0';
@@ -98,13 +103,20 @@ listeners_find(const struct options *o,
         char group[DIAL_URLS_MAX] = "";
         char port[PORT_BYTES] = "";
         split_group(urls, group);
-        code = request_port(o, group, key, port);
+        /* Only the last chance of a reply is worth the whole timeout. */
+        code = request_port(has_reply || urls[0] != '\0' ? &brief : o, group, key, port);
         has_reply |= code == CTL_DONE;
+        is_leaderless |= code == CTL_NO_LEADER;
+        bytes_printf(&errors, "%s%s", errors.size > 0 ? HTTPS_SEPARATOR : "", o->state->silenced);
         for (const char *at = group; port[0] != '\0' && next_address(&at, &a);)
             append_url(ret_urls, scheme, a.host, port);
     }
     ctl_silence(o, false);
-    return has_reply ? CTL_DONE : ctl_fail(o, code, "%s", o->state->silenced);
+    code = has_reply ? CTL_DONE
+                     : ctl_fail(o, is_leaderless && code != CTL_DENIED ? CTL_NO_LEADER : code,
+                                "%.*s", (int)errors.size, (const char *)errors.data);
+    bytes_fini(&errors);
+    return code;
 }
 
 static bool

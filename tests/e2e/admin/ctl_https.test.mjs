@@ -14,7 +14,7 @@ import { after, before, test } from "node:test";
 import { promisify } from "node:util";
 import { Cluster, program, until } from "../lib/harness.mjs";
 
-const EXIT = { failed: 1, usage: 2, notFound: 4, unreachable: 6, refused: 7, denied: 8, timeout: 9 };
+const EXIT = { failed: 1, usage: 2, noLeader: 3, notFound: 4, unreachable: 6, refused: 7, denied: 8, timeout: 9 };
 let cluster, follower, key, remote;
 
 const path = (name) => join(cluster.dir, name);
@@ -211,12 +211,38 @@ test("the CA file can be a pipe, and the time to read it is not part of a WebSoc
 
 test("a redirect is not followed, and a command that was sent is not repeated", async (t) => {
   let requests = 0;
-  const broken = await fake(t, (request) => request.socket.destroy(void requests++));
+  const broken = await fake(t, (request) => request.socket.destroy(void (requests += request.method === "POST")));
   const url = await fake(t, (_, response) => response.writeHead(307, { location: broken }).end());
   await bad(`queue list ${at(url)}`, EXIT.unreachable, /HTTP status 307/);
   assert.equal(requests, 0);
   await bad(`queue list ${at(`${broken},${broken}`)}`, EXIT.unreachable, /closed the connection/);
   assert.equal(requests, 1);
+});
+
+/** Starts a fake node with the given readiness, which replies to commands with 503 and `fields`. */
+async function failing(t, readiness, fields) {
+  const node = { commands: 0 };
+  node.url = await fake(t, ({ url, headers }, response) => {
+    if (url === "/readyz") return response.writeHead(headers.authorization ? 200 : readiness).end();
+    node.commands++;
+    response.writeHead(503).end(JSON.stringify({ error: "stopping", exit: EXIT.noLeader, ...fields }));
+  });
+  return node;
+}
+
+test("a command passes over nodes that are not ready, hang or have not run it", async (t) => {
+  const [unready, refusing] = [await failing(t, 503), await failing(t, 200, { unavailable: "cut off" })];
+  const hung = await fake(t, () => {});
+  await good(`queue create once ${at([unready.url, hung, refusing.url, follower.admin].join())}`);
+  assert.equal(unready.commands, 0);
+  assert.ok(refusing.commands <= 1);
+  await good(`queue delete once --yes ${remote}`);
+});
+
+test("a command that may have run goes to no other node", async (t) => {
+  const nodes = [await failing(t, 200), await failing(t, 200)];
+  await bad(`queue create twice ${at(nodes.map(({ url }) => url).join())}`, EXIT.noLeader, /^stopping$/);
+  assert.equal(nodes[0].commands + nodes[1].commands, 1);
 });
 
 test("a silent address is passed over, and a lost handshake is retried", async (t) => {

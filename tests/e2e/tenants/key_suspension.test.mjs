@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Connection } from "../lib/amqp.mjs";
 import { Api } from "../lib/api.mjs";
+import { ctl, EXIT } from "../lib/ctl.mjs";
 import { succeeds } from "../lib/fixture.mjs";
 import { Client, Cluster, until } from "../lib/harness.mjs";
 import { HttpConnection, sqsRequest } from "../lib/sqs_smq.mjs";
@@ -30,6 +31,16 @@ test("an isolated node suspends all credentials, keeps its control socket, and r
     const { status, json } = await api.ask(command);
     assert.equal(status, 503, command);
     assert.match(json.error, /out of contact with the leader.*control socket/);
+  }
+  const remote = ["--url", cluster.info.nodes.map(({ admin }) => admin).join(), "--ca", cluster.info.ca];
+  const env = { HOLDFAST_ACCESS_KEY: `${key.id}:${key.secret}` };
+  for (const command of [["status"], ["queue", "create", "x"], ["pub", "demo", "x"]]) {
+    const { status, stdout, stderr } = ctl([...command, ...remote], { env });
+    assert.equal(status, EXIT.noLeader, stderr);
+    assert.match(stderr, /no node can serve: .*node 1 reaches 0 of 2 peers: /);
+    for (const { admin } of cluster.info.nodes.slice(1))
+      assert.match(stderr, new RegExp(`:${new URL(admin).port}[^;]*: Connection refused`));
+    if (command[0] === "status") assert.match(stdout, /: node 1 reaches 0 of 2 peers: .*\n(.*refused\n)+/);
   }
   assert.ok(cluster.ctl(node.id, "cluster", "status"));
   assert.match(cluster.run("logs", String(node.id)), /keys\.suspended/);

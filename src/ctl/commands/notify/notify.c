@@ -24,7 +24,6 @@
 #include "ctl/commands/notify/notify_config.h"
 #include "ctl/transport/https.h"
 #include "ctl/transport/socket.h"
-#include "rpc/access.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -208,7 +207,7 @@ put_failure(const struct notifier *n, enum ctl_exit code, struct json_writer *w)
     char host[256] = "";
     char text[sizeof host + 64];
     /* A node stops accepting access keys some seconds after it has lost its leader. */
-    if (strstr(n->failure, ACCESS_SUSPENDED_REFUSAL) != NULL) {
+    if (strstr(n->failure, HTTPS_NO_NODE) != NULL) {
         json_put_string(w, "kind", "no-leader");
         json_put_string(
             w, "text",
@@ -260,8 +259,8 @@ poll_cluster(struct notifier *n)
         code = read_events(n, &n->destinations[i]);
     if (code != CTL_DONE)
         describe_failure(n, code, &reply);
-    /* The node may be cut off from a cluster that works, so the next poll asks another. */
-    if ((code != CTL_DONE || !has_leader) && n->o->state->https != NULL)
+    /* A node that is ready may belong to another cluster, so the next poll asks another. */
+    if (code != CTL_DONE && n->o->state->https != NULL)
         n->o->state->https->next_address++;
     if (!interrupt_is_pending()) {
         if (code != CTL_DONE && !n->is_failing)
