@@ -46,28 +46,39 @@ log_relay_open_file(const char *path)
     return open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
 }
 
-/* Makes relay.fd refer to the file that now has the path. Keeps the old file if that fails. */
-static void
-follow_rotation(void)
+static bool
+is_rotated(void)
 {
     struct stat named;
     struct stat used;
-    bool exists = stat(relay.path, &named) == 0;
-    if (exists && fstat(relay.fd, &used) == 0 && named.st_dev == used.st_dev &&
-        named.st_ino == used.st_ino)
-        return;
-    if (!exists && !relay.is_unwritable)
-        (void)poll(NULL, 0, ROTATION_MS);
+    return relay.path[0] != '\0' && (stat(relay.path, &named) != 0 || fstat(relay.fd, &used) != 0 ||
+                                     named.st_dev != used.st_dev || named.st_ino != used.st_ino);
+}
+
+/* Makes relay.fd refer to the file that now has the path. Returns false with errno set, and keeps
+ * the old file, if that fails. A signal handler may call this. */
+static bool
+reopen(void)
+{
     int fd = log_relay_open_file(relay.path);
-    if (fd < 0 && !relay.is_unwritable)
+    if (fd < 0)
+        return false;
+    (void)dup3(fd, relay.fd, O_CLOEXEC);
+    (void)close(fd);
+    return true;
+}
+
+static void
+follow_rotation(void)
+{
+    if (!relay.is_unwritable && access(relay.path, F_OK) != 0)
+        (void)poll(NULL, 0, ROTATION_MS);
+    bool is_open = reopen();
+    if (!is_open && !relay.is_unwritable)
         log_event(LOG_ERROR, "log.unwritable", "file=%s detail=%s consequence=%s",
                   log_quote(relay.path), log_quote(strerror(errno)),
                   log_quote("the node keeps writing to the old file"));
-    relay.is_unwritable = fd < 0;
-    if (fd < 0)
-        return;
-    (void)dup3(fd, relay.fd, O_CLOEXEC);
-    (void)close(fd);
+    relay.is_unwritable = !is_open;
 }
 
 /* Returns false if lines were dropped. Another process may have made a shared pipe non-blocking. */
@@ -114,7 +125,7 @@ run(void *ctx)
     is_bypassing = true;
     for (;;) { /* The thread lasts until the process exits. */
         size_t size = peek_lines(text);
-        if (relay.path[0] != '\0')
+        if (is_rotated())
             follow_rotation();
         bool is_written = write_lines(text, size);
         uint64_t dropped = relay.dropped;
@@ -172,8 +183,12 @@ log_relay_flush(void)
 void
 log_relay_bypass(void)
 {
+    int error = errno; /* The caller may be about to log it. */
     log_relay_flush();
+    if (is_rotated())
+        (void)reopen();
     is_bypassing = true;
+    errno = error;
 }
 
 uint64_t

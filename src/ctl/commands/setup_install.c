@@ -699,7 +699,8 @@ apply_to_service(struct install *in)
         return CTL_DONE;
     enum ctl_exit code = is_renewal ? CTL_DONE : systemctl(in, "enable");
     if (code == CTL_DONE)
-        code = systemctl(in, "start");
+        /* A start would join an attempt of systemd that may have read the old certificates. */
+        code = systemctl(in, is_renewal && !in->is_running ? "restart" : "start");
     in->is_running = code == CTL_DONE;
     if (code != CTL_DONE || !is_renewal)
         return code;

@@ -242,7 +242,7 @@ async function maintain() {
     await Promise.all(
       [2, 3].map(async (id) => assert.notEqual((await run(on(id, "systemctl restart holdfast"))).status, 0)),
     );
-    await until(async () => (await run(on(1, "systemctl is-failed holdfast"))).status === 0, 60000, 500);
+    await until(async () => Number(await must(on(1, "systemctl show holdfast --value -p NRestarts"))) >= 2, 60000, 500);
     await must("holdfastctl setup renew");
     await whole(1, 2, 3);
     assert.equal(await stored(2), count);

@@ -189,6 +189,17 @@ for (const [signal, status] of [
     assert.deepEqual(await exit, status);
   });
 
+// A sanitizer writes its own report.
+const skip = /__[at]san_init/.test(readFileSync(server, "latin1")) && "the server has a sanitizer";
+test("a crash that is the first event after a rotation is logged in the new file", { skip }, async (t) => {
+  const { cluster, child, exit } = await startAlone(t, (dir) => `log-file = ${dir}/logs.txt\nlog-level = error\n`);
+  const file = join(cluster.dir, "logs.txt");
+  fs.rmSync(file);
+  child.kill("SIGABRT");
+  await exit;
+  assert.match(readFileSync(file, "utf8"), /event=process.crashed/);
+});
+
 test("the log file is opened again after a rotation, and the old one is kept if that fails", async (t) => {
   const { cluster, child, exit } = await startAlone(t, (dir) => `log-file = ${dir}/logs.txt\n`);
   const file = join(cluster.dir, "logs.txt");

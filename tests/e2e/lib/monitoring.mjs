@@ -1,6 +1,6 @@
 // Monitoring helpers: a strict parser of the Prometheus text format, a checker for PromQL expressions, and log parsers.
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import http from "node:http";
 import { join } from "node:path";
 import { sleepNow, until } from "./harness.mjs";
@@ -175,9 +175,21 @@ export function parseLogfmt(line) {
   return out;
 }
 
+/** Returns true while the thread that writes the node's log has work. */
+function isLogging(node) {
+  try {
+    const tasks = `/proc/${Number(readFileSync(join(node.dir, "pid"), "utf8"))}/task`;
+    return readdirSync(tasks).some((id) => /\(hf-log\) [RD]/.test(readFileSync(`${tasks}/${id}/stat`, "utf8")));
+  } catch {
+    return false; // The node has ended.
+  }
+}
+
 /** Parses a node's log into objects. Throws if a line is not in the given format. */
 export function readLog(node, format = "logfmt") {
   const read = () => readFileSync(join(node.dir, "log"), "utf8");
+  // A line is written shortly after its event.
+  for (let tries = 0; tries < 100 && isLogging(node); tries++) sleepNow(2);
   let text = read();
   // Retry if the node is in the middle of writing a line.
   for (let tries = 0; tries < 100 && text !== "" && !text.endsWith("\n"); tries++) {

@@ -4,6 +4,7 @@
 #include "suites.h"
 
 #include "base/log.h"
+#include "base/log_relay.h"
 
 #include <fcntl.h>
 #include <netinet/in.h>
@@ -106,6 +107,7 @@ START_TEST(a_blocked_core_disconnects_and_refuses_clients_even_if_the_log_hangs)
     ck_assert_int_eq(pipe(ends), 0);
     ssize_t capacity = fcntl(ends[1], F_SETPIPE_SZ, (int)sizeof filler);
     log_init(ends[1], 0, LOG_ERROR);
+    ck_assert_int_eq(log_relay_start(ends[1], NULL), 0);
     rig_open(&rig, &(struct rig_options){.threads = 2});
     client_login(&client, rig.port, "publisher");
     client_login(&other, rig.port, "subscriber");
