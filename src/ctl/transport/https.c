@@ -35,7 +35,7 @@
 #define REFUSAL_MAX 65536
 #define RETRY_MS    500  /* The delay after a connection was lost during its handshake. */
 #define READY_MS    1000 /* The time for which a ready node is not probed again. */
-/* After one node has answered, the others have this long from the start of their transfers. */
+/* After one node has answered a probe, the others have this long, or a third of a longer timeout. */
 #define PATIENCE_MS 3000
 #define NEVER       UINT64_MAX
 
@@ -54,7 +54,7 @@ struct attempt {
     struct client_tls_error certificate;
     bool has_connected;
     bool is_excluded;              /* True if the address takes no part in further races. */
-    char state[HTTPS_STATE_BYTES]; /* Why the node cannot serve, if it has said so. */
+    char state[HTTPS_STATE_BYTES]; /* Why the node cannot serve, as it has reported. */
 };
 
 struct https {
@@ -65,7 +65,8 @@ struct https {
     struct attempt attempts[CONNECT_ATTEMPTS_MAX];
     size_t count;
     bool is_probing;
-    bool has_answer;        /* True once a node has said that it cannot serve. */
+    uint64_t patience_ms;
+    bool has_answer;        /* True once a node has replied that it cannot serve. */
     uint64_t next_ms;       /* The time at which the next new attempt starts. */
     struct attempt *winner; /* The attempt that has won the current race, or NULL. */
     long status;            /* The HTTP status, or 0 before the response. */
@@ -540,7 +541,9 @@ fail_connect(const struct options *o, struct https *h)
 static uint64_t
 attempt_deadline(const struct attempt *a, uint64_t deadline_ms)
 {
-    return a->https->has_answer ? min_u64(deadline_ms, a->begun_ms + PATIENCE_MS) : deadline_ms;
+    const struct https *h = a->https;
+    return h->is_probing && h->has_answer ? min_u64(deadline_ms, a->begun_ms + h->patience_ms)
+                                          : deadline_ms;
 }
 
 /* Starts the retries that are due. Returns the time at which one of the started attempts needs
@@ -616,6 +619,7 @@ probe(const struct options *o, struct https *h)
 {
     struct https_target *target = h->target;
     h->is_probing = true;
+    h->patience_ms = max_u64(PATIENCE_MS, o->timeout_secs * 1000 / 3);
     race(o, h, NULL);
     h->is_probing = false;
     if (h->winner != NULL) {

@@ -47,5 +47,5 @@ test("an isolated node suspends all credentials, keeps its control socket, and r
 
   await cluster.command("start", "2");
   await until(() => api.ok("key/self"));
-  assert.match(cluster.run("logs", String(node.id)), /keys\.resumed/);
+  await until(() => /keys\.resumed/.test(cluster.run("logs", String(node.id))));
 });

@@ -212,7 +212,7 @@ put_failure(const struct notifier *n, enum ctl_exit code, struct json_writer *w)
         json_put_string(
             w, "text",
             "The nodes that answer have no leader, so they cannot accept or deliver messages.");
-        json_put_string(w, "cause", "A majority of the nodes is down or cut off.");
+        json_put_text(w, "cause", utf8_prefix(slice_from_text(n->failure), sizeof n->failure));
         json_put_string(w, "next",
                         "Start the nodes that are down, or repair the network between them. "
                         "'holdfastctl problems' on a running node names them.");
