@@ -278,19 +278,28 @@ ctl_setup_create(const struct options *o, char **argv)
 
 /* --- Requests to the cluster --- */
 
-/* Sends a command to the admin port at url, or to the context's URLs if url is NULL. Prints an error
- * unless the command succeeds. The caller releases `answer` with control_reply_fini() in every case. */
+/* Admin ports that replace the URLs of the context. */
+struct route {
+    const char *urls; /* NULL keeps the context's URLs. */
+    const char *host; /* The name to verify, or NULL for the host of each URL. */
+};
+
+/* Sends a command to the cluster's admin ports. `route` may be NULL. Prints an error unless the
+ * command succeeds. The caller releases `answer` with control_reply_fini() in every case. */
 static enum ctl_exit
 request(const struct options *o,
         const struct setup_dir *d,
-        const char *url,
+        const struct route *route,
         const char *const *argv,
         struct control_reply *answer)
 {
     struct context c;
     enum ctl_exit code = setup_dir_context(o, d, &c);
-    struct https_target target = {
-        .urls = url != NULL ? url : c.url, .ca = c.ca[0] != '\0' ? c.ca : NULL, .key = c.key};
+    struct https_target target = {.urls = c.url, .ca = c.ca[0] != '\0' ? c.ca : NULL, .key = c.key};
+    if (route != NULL && route->urls != NULL) {
+        target.urls = route->urls;
+        target.host = route->host;
+    }
     o->state->https = &target;
     if (code == CTL_DONE)
         code = control_request(o, argv, answer);
@@ -330,10 +339,13 @@ parse_members(const struct control_reply *answer, struct setup_nodes *ret_member
  * that were invited but have not joined yet. A node in d->nodes counts as invited if its id
  * is higher than the ids of all members. */
 static enum ctl_exit
-refresh_members(const struct options *o, struct setup_dir *d, struct setup_nodes *ret_members)
+refresh_members(const struct options *o,
+                struct setup_dir *d,
+                const struct route *route,
+                struct setup_nodes *ret_members)
 {
     struct control_reply answer = {0};
-    enum ctl_exit code = request(o, d, NULL, WORDS("cluster", "members"), &answer);
+    enum ctl_exit code = request(o, d, route, WORDS("cluster", "members"), &answer);
     if (code == CTL_DONE && !parse_members(&answer, ret_members))
         code = ctl_fail(o, CTL_NO_LEADER,
                         "the cluster has no leader: start its nodes, and check "
@@ -431,7 +443,8 @@ find_presence(const struct options *o, const struct setup_dir *d, const char *ur
 {
     struct control_reply answer = {0};
     ctl_silence(o, true);
-    enum ctl_exit code = request(o, d, url, WORDS("cluster", "members"), &answer);
+    enum ctl_exit code =
+        request(o, d, &(struct route){.urls = url}, WORDS("cluster", "members"), &answer);
     ctl_silence(o, false);
     control_reply_fini(&answer);
     if (code != CTL_DONE && strstr(o->state->silenced, ACCESS_BLANK_REFUSAL) != NULL)
@@ -640,7 +653,7 @@ ctl_setup_invite(const struct options *o, char **argv)
     struct setup_dir *d = setup_dir_new(o);
     enum ctl_exit code = setup_dir_load(o, d);
     if (code == CTL_DONE)
-        code = refresh_members(o, d, &members);
+        code = refresh_members(o, d, NULL, &members);
     size_t index = setup_nodes_index(&d->nodes, argv[0]);
     if (code == CTL_DONE && index == d->nodes.count)
         code = add_host(o, &d->nodes, d->next_id++, argv[0]);
@@ -652,6 +665,28 @@ ctl_setup_invite(const struct options *o, char **argv)
 
 /* --- renew --- */
 
+/* Queries the members at the hosts in argv that the directory does not list. Such a host is trusted
+ * if its certificate has the name of a listed node. */
+static void
+refresh_moved(const struct options *o, struct setup_dir *d, char **argv)
+{
+    struct setup_nodes members;
+    struct bytes urls = {0};
+    for (int i = 0; argv[i] != NULL; i++) {
+        if (!setup_is_host(argv[i]) || setup_nodes_index(&d->nodes, argv[i]) < d->nodes.count)
+            continue;
+        bytes_printf(&urls, "%shttps://", urls.size > 0 ? "," : "");
+        setup_put_address(argv[i], d->earlier_admin_port, &urls);
+    }
+    bytes_put_u8(&urls, 0);
+    for (size_t i = 0; i < d->earlier_nodes.count && urls.size > 1; i++) {
+        const struct route moved = {(const char *)urls.data, d->earlier_nodes.nodes[i].host};
+        if (refresh_members(o, d, &moved, &members) == CTL_DONE)
+            break;
+    }
+    bytes_fini(&urls);
+}
+
 /* Selects the nodes to renew, which are the hosts in argv, or else the cluster's members. If
  * the cluster does not answer, for example because its certificates have expired, the nodes
  * listed in the setup directory are selected. --no-install also selects the invited nodes. */
@@ -662,7 +697,10 @@ choose_nodes(const struct options *o,
              struct setup_nodes *ret_chosen)
 {
     ctl_silence(o, true);
-    if (refresh_members(o, d, ret_chosen) != CTL_DONE || o->has_no_install)
+    bool has_answered = refresh_members(o, d, NULL, ret_chosen) == CTL_DONE;
+    if (!has_answered)
+        refresh_moved(o, d, argv);
+    if (!has_answered || o->has_no_install)
         *ret_chosen = d->nodes;
     ctl_silence(o, false);
     if (argv[0] != NULL)
@@ -672,7 +710,8 @@ choose_nodes(const struct options *o,
         if (index == d->nodes.count)
             return ctl_fail(o, CTL_NOT_FOUND,
                             "%.200s is not a node of this cluster: use the host names in "
-                            "%s/%s, or none to renew all nodes",
+                            "%s/%s, or none to renew all nodes. If it is a node's new name, the "
+                            "cluster needs a leader and 'cluster add ID HOST:PORT' first",
                             argv[i], d->path, SETUP_STATE_FILE);
         if (setup_nodes_index(ret_chosen, argv[i]) == ret_chosen->count)
             ret_chosen->nodes[ret_chosen->count++] = d->nodes.nodes[index];

@@ -149,6 +149,23 @@ test("nodes without their volumes create no cluster, and only nodes with data pr
   await until(() => sh(`${local(hosts[0])} queue list | grep kept`).status === 0);
 });
 
+test("setup renew accepts the new address of a node whose old one is gone", async (t) => {
+  const [before, later] = [11, 12].map((n) => `127.49.${process.pid % 256}.${n}`);
+  const ctl = "HOME=$PWD/moved.home holdfastctl";
+  must(`mkdir moved.home ${later}; ${ctl} setup create ${before} --dir moved
+    HOLDFAST_CLUSTER_LISTEN=${later}:9453 holdfastctl setup install moved/${before}.bundle --root ${later}`);
+  start(later);
+  t.after(() => kill(later));
+  const renew = `${ctl} setup renew ${later} --dir moved --no-install`;
+  const local = `holdfastctl --socket ${data(later)}/control.sock`;
+  await until(() => sh(`${local} key show admin`).status === 0);
+  rejects(renew, /not a node of this cluster.*cluster add/, "moved");
+  must(`${local} cluster add 1 ${later}:9453; ${renew}
+    holdfastctl setup install moved/${later}.bundle --renew --root ${later}`);
+  nodes.get(later).child.kill("SIGHUP");
+  await until(() => sh(`${ctl} queue list`).status === 0);
+});
+
 let created;
 
 test("a node keeps no file with the admin key, even if its installation is repeated", async () => {
