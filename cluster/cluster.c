@@ -19,11 +19,22 @@
 #include <inttypes.h>
 #include <openssl/rand.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 static_assert(CLUSTER_FRAME_USER == FRAME_USER_FIRST, "kinds differ");
 static_assert(RLOG_MEMBERS_MAX <= LIMIT_PEERS, "more members than peers");
+
+/* A stranger is forgotten after this time. A running one dials about once per second. */
+#define STRANGER_MS 5000
+
+struct sighting {
+    struct cluster_stranger stranger;
+    uint64_t first_ms;
+    uint64_t until_ms;
+    bool is_certain;
+};
 
 struct cluster {
     uv_loop_t *loop;
@@ -39,6 +50,7 @@ struct cluster {
     struct rlog_members members;
     struct peer *peers[LIMIT_PEERS];
     uint32_t peer_count;
+    struct sighting sightings[LIMIT_PEERS];
     struct relay relay;
     uv_timer_t relay_timer;
     uv_prepare_t prepare;
@@ -66,9 +78,86 @@ has_voter(const struct rlog_members *members, uint64_t id)
     return member != NULL && member->is_voter;
 }
 
+/* --- Strangers --- */
+
+static struct sighting *
+find_sighting(struct cluster *c, uint64_t node, bool is_copy)
+{
+    for (struct sighting *s = c->sightings; s < c->sightings + LIMIT_PEERS; s++)
+        if (s->stranger.node == node && s->stranger.is_copy == is_copy &&
+            uv_now(c->loop) < s->until_ms)
+            return s;
+    return NULL;
+}
+
+/* Returns the updated sighting of a stranger. A new one replaces the oldest. */
+static struct sighting *
+record_sighting(struct cluster *c, const struct frame_hello *hello, const char *copy_address)
+{
+    uint64_t now_ms = uv_now(c->loop);
+    bool is_copy = copy_address != NULL;
+    struct sighting *s = find_sighting(c, hello->node, is_copy);
+    if (s == NULL) {
+        s = c->sightings;
+        for (size_t i = 1; i < LIMIT_PEERS; i++)
+            if (c->sightings[i].until_ms < s->until_ms)
+                s = &c->sightings[i];
+        *s = (struct sighting){.first_ms = now_ms};
+    }
+    s->until_ms = now_ms + STRANGER_MS;
+    s->stranger = (struct cluster_stranger){.node = hello->node,
+                                            .is_copy = is_copy,
+                                            .history = hello->history,
+                                            .last_index = hello->last_index,
+                                            .members_index = hello->members_index};
+    (void)snprintf(s->stranger.address, sizeof s->stranger.address, "%s",
+                   is_copy ? copy_address : hello->cluster_address);
+    return s;
+}
+
+static void
+note_other_history(struct cluster *c, const struct frame_hello *hello, bool is_dialled)
+{
+    struct sighting *s = record_sighting(c, hello, NULL);
+    struct cluster_stranger stranger = s->stranger;
+    if (!s->is_certain)
+        log_event(LOG_ERROR, "cluster.other_history",
+                  "peer=%" PRIu64 " address=%s peer_history=%s peer_last_index=%" PRIu64
+                  " history=%s last_index=%" PRIu64 " consequence=%s",
+                  hello->node, log_quote(hello->cluster_address),
+                  history_id_text(hello->history).text, hello->last_index,
+                  history_id_text(c->own.history).text, c->own.last_index,
+                  log_quote("the nodes exchange no data; run 'holdfastctl problems'"));
+    s->is_certain = true;
+    if (c->callbacks.other_history_cb != NULL)
+        c->callbacks.other_history_cb(c->callbacks.ctx, &stranger, is_dialled);
+}
+
+/* The link to a machine that has lost power stays up for some seconds, so its next process can look
+ * like a copy. It is one only if the other process has sent data since. */
+static void
+note_copy(struct cluster *c, const struct frame_hello *hello, const char *from)
+{
+    struct sighting *s = record_sighting(c, hello, from);
+    if (s->is_certain || inbound_heard_ms(&c->inbound, hello->node) <= s->first_ms)
+        return;
+    s->is_certain = true;
+    log_event(LOG_ERROR, "cluster.node_copy", "peer=%" PRIu64 " from=%s consequence=%s",
+              hello->node, from, log_quote("the copy is refused; stop it"));
+}
+
+const struct cluster_stranger *
+cluster_stranger(const struct cluster *c, uint32_t index)
+{
+    for (const struct sighting *s = c->sightings; s < c->sightings + LIMIT_PEERS; s++)
+        if (s->is_certain && uv_now(c->loop) < s->until_ms && index-- == 0)
+            return &s->stranger;
+    return NULL;
+}
+
 /* --- Callbacks of peers and inbound links --- */
 
-/* Returns true if this node was restored, and the peer's data may not descend from that backup.
+/* Returns true if this node has only a backup, and the peer's data may not descend from it.
  *
  * A peer that was added or replaced after the restore has no backup id. However, a node that has
  * only the backup cannot tell such a peer from one that has formed a cluster without it. It
@@ -78,10 +167,8 @@ is_of_another_backup(const struct cluster *c, const struct frame_hello *hello)
 {
     uint32_t own = cluster_feature_backup_id(c->own.features);
     uint32_t other = cluster_feature_backup_id(hello->features);
-    if (own == 0 || other == own)
-        return false;
-    bool has_run = (hello->features & (CLUSTER_FEATURE_NEW | CLUSTER_FEATURE_EMPTY)) == 0;
-    return other != 0 || ((c->own.features & CLUSTER_FEATURE_NEW) != 0 && has_run);
+    return !history_id_is_set(c->own.history) && own != 0 && other != own &&
+           (other != 0 || history_id_is_set(hello->history));
 }
 
 static void add_peer(struct cluster *c, const struct rlog_member *member);
@@ -102,14 +189,19 @@ add_provisional_peer(struct cluster *c, const struct frame_hello *hello)
     return find_peer(c, hello->node);
 }
 
+/* Checks a hello. `from` is the sender's IP address, or NULL if this node has dialled it. */
 static enum frame_refusal
-on_hello(void *ctx, const struct frame_hello *hello)
+on_hello(void *ctx, const struct frame_hello *hello, const char *from)
 {
     struct cluster *c = ctx;
     if (memcmp(hello->cluster_id, c->own.cluster_id, sizeof c->own.cluster_id) != 0)
         return FRAME_REFUSE_CLUSTER;
     if (hello->node == c->own.node)
         return FRAME_REFUSE_OWN_ID;
+    if (history_id_conflicts(c->own.history, hello->history)) {
+        note_other_history(c, hello, from == NULL);
+        return FRAME_REFUSE_HISTORY;
+    }
     struct peer *p = find_peer(c, hello->node);
     if (p == NULL)
         p = add_provisional_peer(c, hello);
@@ -119,10 +211,28 @@ on_hello(void *ctx, const struct frame_hello *hello)
         return FRAME_REFUSE_EMPTY;
     if (is_of_another_backup(c, hello))
         return FRAME_REFUSE_BACKUP_ID;
+    /* The process that answers at a member's address is the member. */
+    bool is_other_process = peer_info(p)->process != hello->process;
+    if (is_other_process && peer_info(p)->is_connected) {
+        assert(from != NULL);
+        note_copy(c, hello, from);
+        return FRAME_REFUSE_COPY;
+    }
+    if (is_other_process)
+        inbound_drop(&c->inbound, hello->node);
+    struct sighting *repaired = find_sighting(c, hello->node, false);
+    if (repaired != NULL)
+        repaired->until_ms = 0;
     peer_apply_hello(p, hello);
     if (c->callbacks.hello_cb != NULL)
         c->callbacks.hello_cb(c->callbacks.ctx, hello->node);
     return FRAME_REFUSE_NONE;
+}
+
+static enum frame_refusal
+on_dialled_hello(void *ctx, const struct frame_hello *hello)
+{
+    return on_hello(ctx, hello, NULL);
 }
 
 static void
@@ -140,7 +250,7 @@ on_down(void *ctx, uint64_t peer, bool was_refused)
 }
 
 static const struct peer_callbacks peer_callbacks = {
-    .hello_cb = on_hello,
+    .hello_cb = on_dialled_hello,
     .up_cb = on_up,
     .down_cb = on_down,
 };
@@ -228,7 +338,7 @@ on_relayed_hello(void *ctx, uint64_t peer, struct slice body)
 {
     struct frame_hello hello;
     return frame_hello_read(body, &hello) == ST_OK && hello.node == peer &&
-           on_hello(ctx, &hello) == FRAME_REFUSE_NONE;
+           on_hello(ctx, &hello, "unknown") == FRAME_REFUSE_NONE;
 }
 
 static enum status
@@ -365,17 +475,37 @@ cluster_peer(const struct cluster *c, uint64_t peer, struct cluster_peer_info *r
 }
 
 void
-cluster_set_features(struct cluster *c, uint64_t features)
+cluster_announce(struct cluster *c, uint64_t features, uint64_t last_index)
 {
     c->own.features = features;
-    frame_hello_set_features(c->hello.data, features);
+    c->own.last_index = last_index;
+    frame_hello_update(c->hello.data, &c->own);
 }
 
 void
 cluster_set_members_index(struct cluster *c, uint64_t index)
 {
     c->own.members_index = index;
-    frame_hello_set_members_index(c->hello.data, index);
+    frame_hello_update(c->hello.data, &c->own);
+}
+
+void
+cluster_set_history(struct cluster *c, struct history_id history)
+{
+    c->own.history = history;
+    frame_hello_update(c->hello.data, &c->own);
+    for (uint32_t i = 0; i < c->peer_count; i++) {
+        const struct cluster_peer_info *info = peer_info(c->peers[i]);
+        bool is_same =
+            history_id_is_set(info->history) && !history_id_conflicts(history, info->history);
+        /* A dial in progress may reach another process than the one that has announced the id. */
+        if (!is_same || !info->is_connected)
+            peer_greet_again(c->peers[i], "this node has stored its history id");
+        if (!is_same) {
+            inbound_drop(&c->inbound, info->id);
+            relay_close(&c->relay, info->id);
+        }
+    }
 }
 
 uint32_t
@@ -513,6 +643,9 @@ build_hello(struct cluster *c, const struct cluster_options *options)
     c->own.version = FRAME_VERSION;
     c->own.features = options->features;
     c->own.node = options->id;
+    c->own.history = options->history;
+    if (RAND_bytes((uint8_t *)&c->own.process, sizeof c->own.process) != 1)
+        abort(); /* Copies of a node would look alike. */
     memcpy(c->own.cluster_id, options->cluster_id, sizeof c->own.cluster_id);
     if (options->cluster_address != NULL &&
         strlen(options->cluster_address) < sizeof c->own.cluster_address)

@@ -3,7 +3,7 @@
  * Each node dials every other node. It sends frames on the connection that it dialled
  * and receives frames on the connections that it accepted. A connection starts with a
  * mutual TLS 1.3 handshake under the cluster's own CA. The two sides then exchange a
- * hello with their protocol version, cluster id, node id and cluster listener address.
+ * hello with their protocol version, cluster id, node id, history id and listener address.
  * Frames follow (cluster/frame.h). Any protocol violation closes the connection.
  * While the link between two nodes is silent, a third member relays their frames
  * (cluster/relay.h).
@@ -43,15 +43,11 @@ struct cluster;
  * link. */
 /* Set if the node was created to join a cluster and has no data yet. */
 #define CLUSTER_FEATURE_EMPTY                   1u
-/* Set if the node's data shows no sign of a running cluster. Either the node has only
- * the data that `holdfastctl data init` created, or it is blank, which means that it
- * has neither a log nor a term (raft/bootstrap.h). */
-#define CLUSTER_FEATURE_NEW                     2u
 /* Encodes, as feature bits, the highest version of the log and snapshot format that the
  * node supports. */
 #define CLUSTER_FEATURE_FORMAT_VERSION(version) ((uint64_t)(version) << 8)
 /* The id of the backup from which the node was restored, or 0 if it was not restored or
- * joined later. Two nodes with different nonzero ids reject each other. */
+ * joined later. It counts only until the node has a history id. */
 #define CLUSTER_FEATURE_BACKUP_ID(origin)       ((uint64_t)(origin) << 32)
 
 /* Returns the format version that is encoded in features. */
@@ -69,10 +65,24 @@ struct cluster_peer_info {
     /* The log index of the newest committed configuration (member list) that the peer
      * had when it sent its hello. */
     uint64_t members_index;
+    struct history_id history;
+    uint64_t process; /* The random id of the peer's process. */
     /* Why the peer rejected this node's last connection attempt, as an enum
      * frame_refusal. It is 0 if the peer sent no refusal. */
     uint8_t refusal;
     struct link_fault fault; /* Why the direct link is down. */
+};
+
+/* A process that this node refuses, although it has a certificate and the token of the cluster. */
+struct cluster_stranger {
+    uint64_t node;
+    /* True if it has the node id and history of a member, but another process answers at that
+     * member's address. False if it has another history. */
+    bool is_copy;
+    struct history_id history;
+    uint64_t last_index;
+    uint64_t members_index;
+    char address[128]; /* The IP address of a copy, and otherwise the address in the hello. */
 };
 
 struct cluster_callbacks {
@@ -84,6 +94,9 @@ struct cluster_callbacks {
      * arrives. cluster_peer() returns the contents of the hello. This callback may be
      * NULL. */
     void (*hello_cb)(void *ctx, uint64_t peer);
+    /* Reports each hello that was refused for its history id. is_dialled is true if it came from the
+     * address at which this node dials that peer. This callback may be NULL. */
+    void (*other_history_cb)(void *ctx, const struct cluster_stranger *stranger, bool is_dialled);
     /* Reports that frames can now be sent to the peer. */
     void (*up_cb)(void *ctx, uint64_t peer);
     /* Reports that the connection to a peer was lost. Each up_cb is followed by one
@@ -109,6 +122,7 @@ struct cluster_options {
     const char *cert_file;
     const char *key_file;
     uint64_t features;
+    struct history_id history;
     struct rlog_members members; /* The members to dial. This node is skipped. */
 };
 
@@ -133,8 +147,11 @@ void cluster_close(struct cluster *c, void (*closed_cb)(void *ctx), void *ctx);
  * must be able to send the newer configuration. This node dials the provisional peer,
  * and keeps it until this node's configuration is as new as the peer's. */
 void cluster_set_members(struct cluster *c, const struct rlog_members *members);
-/* Sets the feature bits that this node announces on new connections. */
-void cluster_set_features(struct cluster *c, uint64_t features);
+/* Sets the feature bits and the last log index that this node announces on new connections. */
+void cluster_announce(struct cluster *c, uint64_t features, uint64_t last_index);
+/* Announces the history id of a node that had none. Closes every link, direct or relayed, whose peer
+ * has not announced that id. */
+void cluster_set_history(struct cluster *c, struct history_id history);
 
 /* Sets the log index of this node's newest committed configuration (member list). The
  * node announces it on new connections, so that peers can see whose configuration is
@@ -165,6 +182,9 @@ struct pulse *cluster_pulse(struct cluster *c);
  * is no such peer. */
 enum status
 cluster_peer(const struct cluster *c, uint64_t peer, struct cluster_peer_info *ret_info) MUST_USE;
+/* Returns a stranger that has connected in the last few seconds, or NULL if there are at most `index`
+ * of them. The result is valid until the event loop continues. */
+const struct cluster_stranger *cluster_stranger(const struct cluster *c, uint32_t index);
 /* Returns the expiry time of this node's certificate, in seconds since 1970. */
 int64_t cluster_certificate_expires_s(const struct cluster *c);
 

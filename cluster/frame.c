@@ -55,6 +55,8 @@ frame_check(const uint8_t header[FRAME_HEADER_BYTES], struct slice body)
 /* Byte offsets in the body of a hello. */
 #define HELLO_FEATURES      8
 #define HELLO_MEMBERS_INDEX 40
+#define HELLO_HISTORY       48
+#define HELLO_LAST_INDEX    64
 
 void
 frame_hello_put(struct bytes *out, const struct frame_hello *hello)
@@ -66,20 +68,21 @@ frame_hello_put(struct bytes *out, const struct frame_hello *hello)
     bytes_put(out, hello->cluster_id, sizeof hello->cluster_id);
     bytes_put_u64(out, hello->node);
     bytes_put_u64(out, hello->members_index);
+    history_id_put(out, hello->history);
+    bytes_put_u64(out, hello->last_index);
+    bytes_put_u64(out, hello->process);
     bytes_put_u16(out, (uint16_t)length);
     bytes_put(out, hello->cluster_address, length);
 }
 
 void
-frame_hello_set_features(uint8_t *hello, uint64_t features)
+frame_hello_update(uint8_t *body, const struct frame_hello *hello)
 {
-    put_u64(hello + HELLO_FEATURES, features);
-}
-
-void
-frame_hello_set_members_index(uint8_t *hello, uint64_t index)
-{
-    put_u64(hello + HELLO_MEMBERS_INDEX, index);
+    put_u64(body + HELLO_FEATURES, hello->features);
+    put_u64(body + HELLO_MEMBERS_INDEX, hello->members_index);
+    put_u64(body + HELLO_HISTORY, hello->history.founding);
+    put_u64(body + HELLO_HISTORY + 8, hello->history.branch);
+    put_u64(body + HELLO_LAST_INDEX, hello->last_index);
 }
 
 /* Addresses appear in log lines, so they may contain only printable ASCII. */
@@ -127,6 +130,9 @@ frame_hello_read(struct slice body, struct frame_hello *ret_hello)
         return ST_VERSION;
     }
     hello.members_index = read_u64(&r);
+    hello.history = history_id_read(&r);
+    hello.last_index = read_u64(&r);
+    hello.process = read_u64(&r);
     if (!read_address(&r, hello.cluster_address))
         return ST_INVALID;
     *ret_hello = hello;
@@ -136,8 +142,7 @@ frame_hello_read(struct slice body, struct frame_hello *ret_hello)
 enum frame_refusal
 frame_refusal_read(struct slice body)
 {
-    if (body.size != 1 || body.data[0] < FRAME_REFUSE_VERSION ||
-        body.data[0] > FRAME_REFUSE_BACKUP_ID)
+    if (body.size != 1 || body.data[0] < FRAME_REFUSE_VERSION || body.data[0] > FRAME_REFUSE_COPY)
         return FRAME_REFUSE_HELLO;
     return (enum frame_refusal)body.data[0];
 }
@@ -163,6 +168,10 @@ frame_refusal_name(enum frame_refusal refusal)
     case FRAME_REFUSE_EMPTY:
         return "the voter has lost its data: remove it from the cluster, then add it "
                "again";
+    case FRAME_REFUSE_HISTORY:
+        return "the nodes have different histories: run 'holdfastctl problems'";
+    case FRAME_REFUSE_COPY:
+        return "it is a copy: another process with its node id answers at the member's address";
     case FRAME_REFUSE_BACKUP_ID:
         return "restored from another backup or from none: keep the nodes whose data you need, "
                "replace the others (docs/operations/backup.md)";

@@ -18,22 +18,26 @@
  *   0      4    "HFcl"
  *   4      4    protocol version
  *   8      8    feature bits: 0: the node was created to join and has no data yet
- *               1: the node has only the data from `data init`
  *               8 to 15: the highest supported format version
  *               32 to 63: the backup id, or 0 if the node was not restored
  *   16     16   cluster id
  *   32     8    node id
  *   40     8    index of the node's committed configuration
- *   48     2    n: length of the cluster listener's address, at most 127
- *   50     n    that address, as host:port in printable ASCII
+ *   48     16   history id (raft/history_id.h), or zeros
+ *   64     8    index of the node's last log entry
+ *   72     8    process id, which is chosen at random at each start
+ *   80     2    n: length of the cluster listener's address, at most 127
+ *   82     n    that address, as host:port in printable ASCII
  *   ...    ...  ignored, reserved for later versions
  *
  * The accepting side can reply with a refusal (kind 34) instead of its hello. The body
- * of a refusal is one byte, an enum frame_refusal. */
+ * of a refusal is one byte, an enum frame_refusal. For FRAME_REFUSE_HISTORY, it sends its hello
+ * and closes the link, so that both sides learn each other's history id. */
 #ifndef HF_CLUSTER_FRAME_H
 #define HF_CLUSTER_FRAME_H
 
 #include "base/bytes.h"
+#include "raft/history_id.h"
 
 #define FRAME_HEADER_BYTES    12
 /* The maximum body size until both hellos have been exchanged. */
@@ -68,6 +72,8 @@ enum frame_refusal {
     FRAME_REFUSE_HELLO = 6,     /* The hello is malformed. */
     FRAME_REFUSE_EMPTY = 7,     /* The sender is a voter that has lost its data. */
     FRAME_REFUSE_BACKUP_ID = 8, /* The sender was not restored from the same backup. */
+    FRAME_REFUSE_HISTORY = 9,   /* The sender has another history id. */
+    FRAME_REFUSE_COPY = 10,     /* Another process answers at the address of the sender's node. */
 };
 
 struct frame_header {
@@ -82,6 +88,9 @@ struct frame_hello {
     uint8_t cluster_id[FRAME_CLUSTER_ID];
     uint64_t node;
     uint64_t members_index;
+    struct history_id history;
+    uint64_t last_index;
+    uint64_t process;
     /* The sender's listener address, or "" if it sent none. */
     char cluster_address[FRAME_ADDRESS_MAX];
 };
@@ -117,11 +126,9 @@ enum status frame_check(const uint8_t header[FRAME_HEADER_BYTES], struct slice b
 
 /* Appends the body of a hello to out. At most 127 bytes of cluster_address are used. */
 void frame_hello_put(struct bytes *out, const struct frame_hello *hello);
-/* Overwrites the feature bits in an encoded hello body. */
-void frame_hello_set_features(uint8_t *hello, uint64_t features);
-
-/* Overwrites the configuration index in an encoded hello body. */
-void frame_hello_set_members_index(uint8_t *hello, uint64_t index);
+/* Overwrites the fields of an encoded hello body that can change while the node runs: the features,
+ * both indexes and the history id. */
+void frame_hello_update(uint8_t *body, const struct frame_hello *hello);
 /* Decodes a hello. Returns ST_INVALID if it is malformed. Returns ST_VERSION if its
  * protocol version is too old, and then sets only version and node, for logging. */
 enum status frame_hello_read(struct slice body, struct frame_hello *ret_hello) MUST_USE;

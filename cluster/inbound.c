@@ -120,7 +120,7 @@ on_hello(void *ctx, const struct frame_hello *hello)
 {
     struct inbound_link *il = ctx;
     struct inbound *in = il->in;
-    enum frame_refusal refusal = in->o.callbacks->hello_cb(in->o.ctx, hello);
+    enum frame_refusal refusal = in->o.callbacks->hello_cb(in->o.ctx, hello, il->from);
     if (refusal != FRAME_REFUSE_NONE)
         return refusal;
     inbound_drop(in, hello->node); /* Close any older connection from this peer. */

@@ -13,7 +13,8 @@
 #define INBOUND_PENDING_MAX 32
 
 struct inbound_callbacks {
-    enum frame_refusal (*hello_cb)(void *ctx, const struct frame_hello *hello);
+    /* `from` is the sender's IP address. */
+    enum frame_refusal (*hello_cb)(void *ctx, const struct frame_hello *hello, const char *from);
     void (*open_cb)(void *ctx, uint64_t peer);
     enum status (*frame_cb)(void *ctx, uint64_t peer, uint8_t kind, struct blob *body);
     /* Reports that a peer's connection has ended. It is not called if this node

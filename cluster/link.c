@@ -293,7 +293,10 @@ refuse(struct peer_link *l, enum frame_refusal refusal, uint64_t node)
     uint8_t code = (uint8_t)refusal;
     l->end.fault = fault_of(refusal);
     if (!l->is_dialled) {
-        outq_put_own_frame(&l->out, FRAME_REFUSAL, slice_of(&code, 1));
+        if (refusal == FRAME_REFUSE_HISTORY)
+            outq_put_own_frame(&l->out, FRAME_HELLO, l->o.hello);
+        else
+            outq_put_own_frame(&l->out, FRAME_REFUSAL, slice_of(&code, 1));
         step_write(l);
     }
     finish(l, ST_DENIED, "refused hello of node %" PRIu64 ": %s", node,

@@ -491,22 +491,35 @@ peer_reconnect(struct peer *p, const char *cause)
     wait(p);
 }
 
-void
-peer_set_address(struct peer *p, const char *address)
+/* Closes the link in any state, and dials in the next iteration. */
+static void
+dial_afresh(struct peer *p, const char *cause)
 {
-    if (strcmp(p->text, address) == 0)
-        return;
-    bool was_up = p->state == PEER_UP;
     link_close(p->link);
     p->link = NULL;
-    set_address(p, address);
-    if (was_up) {
-        leave_up(p, "the peer's address changed");
+    if (p->state == PEER_UP) {
+        leave_up(p, cause);
         schedule_down(p, false, 0);
     } else {
         set_state(p, PEER_WAITING);
     }
     uv_timer_start(&p->retry, on_retry, 0, 0);
+}
+
+void
+peer_greet_again(struct peer *p, const char *cause)
+{
+    if (p->state == PEER_UP || p->state == PEER_DIALLING)
+        dial_afresh(p, cause);
+}
+
+void
+peer_set_address(struct peer *p, const char *address)
+{
+    if (strcmp(p->text, address) == 0)
+        return;
+    set_address(p, address);
+    dial_afresh(p, "the peer's address changed");
 }
 
 uint64_t
@@ -528,6 +541,8 @@ peer_apply_hello(struct peer *p, const struct frame_hello *hello)
     p->info.features = hello->features;
     p->info.refusal = FRAME_REFUSE_NONE;
     p->info.members_index = hello->members_index;
+    p->info.history = hello->history;
+    p->info.process = hello->process;
 }
 
 void

@@ -64,6 +64,10 @@ void peer_set_address(struct peer *p, const char *address);
 /* Closes the link and dials again, if the link is up. down_cb follows from the event loop. */
 void peer_reconnect(struct peer *p, const char *cause);
 
+/* Like peer_reconnect(), but also abandons a dial that may have sent an outdated hello, and skips
+ * the backoff. */
+void peer_greet_again(struct peer *p, const char *cause);
+
 /* Returns the peer's current information, which is valid until the peer is closed. */
 const struct cluster_peer_info *peer_info(const struct peer *p);
 

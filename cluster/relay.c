@@ -216,7 +216,7 @@ relay_send(struct relay *r, uint64_t peer, const struct rlog_frame *frame)
     p->has_sent = true;
     if (p->out.via == 0)
         r->callbacks->send_cb(r->ctx, peer, frame);
-    else
+    else if (p->unconfirmed_ticks <= RELAY_TIMEOUT_TICKS)
         send_relayed(r, p, RELAY_DATA, frame);
 }
 
@@ -237,6 +237,17 @@ close_inbound(struct relay_peer *p)
 {
     p->in.via = 0;
     p->is_accepted = false;
+}
+
+void
+relay_close(struct relay *r, uint64_t peer)
+{
+    struct relay_peer *p = find_peer(r, peer);
+    assert(p != NULL);
+    close_inbound(p);
+    p->out.id = 0; /* A late CONFIRM must not revive the link. */
+    p->unconfirmed_ticks = RELAY_TIMEOUT_TICKS + 1;
+    p->invite_ms = 0;
 }
 
 void

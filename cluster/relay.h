@@ -111,6 +111,9 @@ void relay_direct_accepted(struct relay *r, uint64_t peer);
 /* Reports that a frame for the application has arrived on the direct link from the peer. */
 void relay_direct_received(struct relay *r, uint64_t peer, uint8_t kind);
 
+/* Stops the frames on the relayed links to and from the peer. down_cb follows in the next tick. */
+void relay_close(struct relay *r, uint64_t peer);
+
 /* Sends a frame on the current link to the peer, or drops it. */
 void relay_send(struct relay *r, uint64_t peer, const struct rlog_frame *frame);
 /* Handles the body of a FRAME_RELAY from a direct link. Returns ST_INVALID if it is malformed. */

@@ -21,6 +21,8 @@ enum rlog_bootstrap_state {
     RLOG_BOOTSTRAP_NO_QUORUM,
     /* No member has data, although rlog_options.was_member says that a cluster has existed. */
     RLOG_BOOTSTRAP_MISSING,
+    /* The member `peer` and another one have different history ids. */
+    RLOG_BOOTSTRAP_TWO_HISTORIES,
     /* No initial member reports an existing cluster. This node waits briefly before it
      * creates one, because an existing cluster could have a member that was added later
      * and has not connected yet. */

@@ -245,6 +245,7 @@ struct rlog {
     uint64_t opened_index;    /* The last index of the log at opened_ms. */
     uint64_t clock_offset_ms; /* The Raft library's time is now_ms plus this offset. */
     uint64_t random;
+    struct history_id history;
     bool is_opening;
     bool is_started; /* True if the field `raft` is initialized. */
     bool is_stopped;

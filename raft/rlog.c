@@ -273,6 +273,7 @@ rlog_open(const struct rlog_options *options,
     r->disk = disk;
     r->now_ms = r->opened_ms = now_ms;
     r->random = options->seed;
+    r->history = disk->found.history;
     r->is_opening = true;
     r->reported_role = RLOG_FOLLOWER;
     r->in_entries = mem_calloc(RLOG_WIRE_ENTRIES_MAX, sizeof *r->in_entries);

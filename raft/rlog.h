@@ -19,6 +19,7 @@
 #define HF_RAFT_RLOG_H
 
 #include "base/blob.h"
+#include "raft/history_id.h"
 
 struct rlog;
 struct rlog_disk; /* Defined in raft/rlog_disk.h. */
@@ -101,6 +102,9 @@ struct rlog_callbacks {
      * commit (rule STALLED in docs/internals/raft.md). The callback must not call the log. It may
      * be NULL. */
     void (*stalled_cb)(void *ctx, uint64_t target);
+    /* Reports that the node has stored its history id, as in rlog_set_history_id(). The callback may
+     * call rlog_history_id(). It may be NULL. */
+    void (*history_cb)(void *ctx, bool must_reopen);
     /* Reports a fatal error, after which the caller must stop the node. ST_CONFLICT
      * means that locally committed entries contradict the leader's log. ST_CORRUPT
      * means that stored data is corrupt. All other disk errors are also fatal. */
@@ -266,12 +270,13 @@ enum status rlog_change_members(struct rlog *r,
  * which is entry 1 in term 1.
  * If restored_index is not 0, the initial data is a restored snapshot with that index. */
 bool rlog_is_new(const struct rlog *r, uint64_t restored_index);
-/* Prevents a node that has only the initial data (rlog_is_new()) from voting until it
- * has caught up with a leader (rule GATE_STRICT in docs/internals/raft.md). Call it if
- * the other nodes already have more data, because this node may then be a voter that
- * lost its disk and was initialized again. Returns false and does nothing if the node
- * has more than the initial data. */
-bool rlog_mark_empty(struct rlog *r, uint64_t restored_index);
+
+/* Returns the node's history id, which is not set at first. */
+struct history_id rlog_history_id(const struct rlog *r);
+/* Durably stores the history id of a node that has none, and calls history_cb. If must_rejoin is
+ * true, the log also stops, and must be opened again under rule GATE_STRICT in
+ * docs/internals/raft.md. Returns false if the log has stopped. apply_cb may call it. */
+bool rlog_set_history_id(struct rlog *r, struct history_id id, bool must_rejoin);
 
 /* ---- Snapshots ---- */
 

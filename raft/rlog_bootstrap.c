@@ -1,7 +1,7 @@
 /* Decides whether a blank node, which has neither a log nor a term, creates a cluster or
  * rejoins one (rules FOUND and BLANK in docs/internals/raft.md).
  *
- * A node's history is its term, last entry and member list. Once per heartbeat interval, a
+ * A node's history is its term, last entry, history id and member list. Once per heartbeat interval, a
  * blank node sends its own history, which has the term 0, to each connected peer. A peer
  * that is not blank replies with its history. The blank node keeps the newest history of
  * each peer. It keeps the histories only in memory, because the rules need answers that were
@@ -130,12 +130,28 @@ is_more_recent(const struct rlog_history *a, const struct rlog_history *b)
     return rlog_compare_logs(a->last_term, a->last_index, b->last_term, b->last_index) > 0;
 }
 
+/* Stores the history id of the answers in ret_id. Returns a peer that has answered with another
+ * one, or 0. */
+static uint64_t
+find_other_history(const struct rlog_bootstrap *b, struct history_id *ret_id)
+{
+    *ret_id = (struct history_id){0};
+    for (const struct answer *a = b->answers; a < b->answers + RLOG_PEERS_MAX; a++) {
+        if (history_id_conflicts(*ret_id, a->history.id))
+            return a->peer;
+        if (history_id_is_set(a->history.id))
+            *ret_id = a->history.id;
+    }
+    return 0;
+}
+
 static void
 decide(struct rlog *r)
 {
     struct rlog_bootstrap *b = r->bootstrap;
     struct rlog_bootstrap_status *s = &b->status;
     const struct rlog_history *best = NULL;
+    struct history_id id;
     uint64_t term = 0;
     if (s->state == RLOG_BOOTSTRAP_FOUND)
         return; /* The caller may already be creating the cluster. */
@@ -152,11 +168,15 @@ decide(struct rlog *r)
         s->state = decide_founding(r, &s->peer);
         return;
     }
-    s->state = decide_rejoining(r, &s->members, &s->peer);
+    s->peer = find_other_history(b, &id);
+    s->state =
+        s->peer != 0 ? RLOG_BOOTSTRAP_TWO_HISTORIES : decide_rejoining(r, &s->members, &s->peer);
     if (s->state == RLOG_BOOTSTRAP_DONE && best == NULL)
         s->state = RLOG_BOOTSTRAP_NO_QUORUM; /* No peer has a log. */
     if (s->state == RLOG_BOOTSTRAP_DONE)
         adopt_term(r, term);
+    if (s->state == RLOG_BOOTSTRAP_DONE && history_id_is_set(id))
+        (void)rlog_set_history_id(r, id, false);
 }
 
 void
@@ -177,6 +197,7 @@ send_history(struct rlog *r, uint64_t peer)
         .term = raft_current_term(&r->raft),
         .last_term = rlog_last_term(r),
         .last_index = r->log.last,
+        .id = r->history,
     };
     if (rlog_is_blank(r))
         h.members = r->bootstrap->initial;
@@ -193,9 +214,13 @@ rlog_tick_bootstrap(struct rlog *r)
     if (!rlog_is_blank(r) || r->now_ms < r->bootstrap->ask_at_ms)
         return;
     r->bootstrap->ask_at_ms = r->now_ms + r->options.heartbeat_ms;
-    for (int i = 0; i < RLOG_PEERS_MAX; i++)
+    for (int i = 0; i < RLOG_PEERS_MAX; i++) {
         if (r->peers[i].is_connected)
             send_history(r, r->peers[i].id);
+        else if (r->bootstrap->status.state == RLOG_BOOTSTRAP_TWO_HISTORIES)
+            /* The operator may have stopped this peer to choose the other history. */
+            r->bootstrap->answers[i] = (struct answer){0};
+    }
     decide(r);
 }
 
@@ -205,7 +230,9 @@ rlog_tick_bootstrap(struct rlog *r)
  * earlier answers of peers that had no data. Those peers may have created the cluster
  * since they answered, and their outdated answers would make this node report that a
  * quorum has lost its data. A peer that still has no data answers again at the next
- * heartbeat. */
+ * heartbeat.
+ *
+ * An answer from a history that `cluster recover` has replaced does not count. */
 static void
 store_answer(struct rlog *r, uint64_t peer, const struct rlog_history *h)
 {
@@ -217,6 +244,10 @@ store_answer(struct rlog *r, uint64_t peer, const struct rlog_history *h)
         if (answers[i].history.term == 0)
             answers[i] = (struct answer){0};
     answers[rlog_peer(r, peer) - r->peers] = (struct answer){peer, *h};
+    for (int i = 0; i < RLOG_PEERS_MAX; i++)
+        for (int j = 0; j < RLOG_PEERS_MAX; j++)
+            if (history_id_replaces(answers[j].history.id, answers[i].history.id))
+                answers[i] = (struct answer){0};
 }
 
 enum status

@@ -67,6 +67,7 @@ struct rlog_found {
     /* An index that was committed before an earlier stop, or 0. It serves only to detect a leader
      * that lacks committed entries (rule STOPPED in docs/internals/raft.md). */
     uint64_t commit;
+    struct history_id history;
     struct rlog_snapshot_meta snapshot;
     /* The index of entries[0], or snapshot.index + 1 if there are no entries. */
     uint64_t first_index;
@@ -79,6 +80,9 @@ struct rlog_disk_ops {
     /* Writes the term and vote, which are durable when it returns. Any error is
      * fatal. */
     enum status (*write_term)(void *ctx, uint64_t term, uint64_t vote);
+    /* Writes the history id like write_term. If must_rejoin is true, the same write records that the
+     * next start needs rlog_options.is_rejoining. */
+    enum status (*write_history)(void *ctx, struct history_id id, bool must_rejoin);
 
     /* Appends `count` entries with consecutive indexes. The first index must not leave
      * a gap after the log's last entry. Takes its own reference to each blob. Returns

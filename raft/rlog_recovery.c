@@ -55,15 +55,28 @@ rlog_is_new(const struct rlog *r, uint64_t restored_index)
            r->log.last <= index && raft_current_term(&r->raft) <= term;
 }
 
-/* Implements rule GATE_NEW in docs/internals/raft.md. */
-bool
-rlog_mark_empty(struct rlog *r, uint64_t restored_index)
+struct history_id
+rlog_history_id(const struct rlog *r)
 {
-    if (!rlog_is_new(r, restored_index))
+    return r->history;
+}
+
+bool
+rlog_set_history_id(struct rlog *r, struct history_id id, bool must_rejoin)
+{
+    assert(history_id_is_set(id) && !history_id_is_set(r->history));
+    if (r->is_stopped)
         return false;
-    r->options.is_rejoining = true;
-    rlog_recovery_begin(r);
-    return true;
+    enum status st = r->disk->ops->write_history(r->disk->ctx, id, must_rejoin);
+    if (st != ST_OK) {
+        rlog_fatal(r, st, "the history id could not be written");
+        return false;
+    }
+    r->history = id;
+    r->is_stopped = must_rejoin;
+    if (r->callbacks.history_cb != NULL)
+        r->callbacks.history_cb(r->callbacks.ctx, must_rejoin);
+    return !must_rejoin;
 }
 
 /* Finds the last term and index of the most up-to-date log among this node and all

@@ -364,6 +364,7 @@ rlog_wire_put_history(struct bytes *out, const struct rlog_history *h)
     bytes_put_u64(out, h->term);
     bytes_put_u64(out, h->last_term);
     bytes_put_u64(out, h->last_index);
+    history_id_put(out, h->id);
     if (h->members.count > 0)
         rlog_members_encode(&h->members, out);
 }
@@ -378,6 +379,7 @@ rlog_wire_get_history(struct slice body, struct rlog_history *h)
     h->term = read_number(&r);
     h->last_term = read_number(&r);
     h->last_index = read_number(&r);
+    h->id = history_id_read(&r);
     if (r.bad || h->last_term > h->term || (h->last_term == 0) != (h->last_index == 0))
         return ST_INVALID;
     if (reader_left(&r) == 0)

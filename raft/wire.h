@@ -69,6 +69,7 @@ struct rlog_history {
     uint64_t term;
     uint64_t last_term;
     uint64_t last_index;
+    struct history_id id;
     /* The newest member list in the sender's log, whose count is 0 if the log is empty. A
      * blank node sends the initial members. */
     struct rlog_members members;

@@ -352,13 +352,6 @@ disk_is_rejoining(const struct disk *d)
     return d->meta.rejoin != DISK_REJOIN_NONE;
 }
 
-enum status
-disk_mark_empty(struct disk *d)
-{
-    d->meta.rejoin = DISK_REJOIN_WAITING;
-    return disk_write_meta(d);
-}
-
 bool
 disk_is_joining(const struct disk *d)
 {

@@ -140,9 +140,6 @@ bool disk_is_rejoining(const struct disk *d);
  * since. */
 bool disk_is_joining(const struct disk *d);
 
-/* Durably records that the node must catch up with a leader before it votes, so that
- * disk_is_rejoining() returns true. Returns ST_FULL or ST_IO on failure. */
-enum status disk_mark_empty(struct disk *d);
 /* Returns the file and offset of the corruption that last made a read of an entry or
  * snapshot fail with ST_CORRUPT, and the members at startup. The result is borrowed. */
 const struct disk_error *disk_damage(const struct disk *d);

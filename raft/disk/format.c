@@ -137,6 +137,8 @@ disk_meta_put(uint8_t out[META_BYTES], const struct disk_meta *m)
     put_u64(out + 56, m->vote);
     out[64] = (uint8_t)m->rejoin;
     put_u32(out + 68, m->voters_crc);
+    put_u64(out + 72, m->history.founding);
+    put_u64(out + 80, m->history.branch);
     put_frame(out, META_BYTES, meta_magic);
 }
 
@@ -155,6 +157,7 @@ disk_meta_get(const uint8_t in[META_BYTES], struct disk_meta *m)
         return ST_VERSION;
     m->rejoin = (enum disk_rejoin)in[64];
     m->voters_crc = get_u32(in + 68);
+    m->history = (struct history_id){get_u64(in + 72), get_u64(in + 80)};
     return ST_OK;
 }
 

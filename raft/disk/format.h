@@ -73,6 +73,7 @@ struct disk_meta {
     enum disk_rejoin rejoin;
     /* The disk_voters_crc() of the newest configuration. It outlasts damage to that entry. */
     uint32_t voters_crc;
+    struct history_id history;
 };
 
 struct disk_boot {

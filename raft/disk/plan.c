@@ -30,6 +30,16 @@ op_write_term(void *ctx, uint64_t term, uint64_t vote)
     return disk_write_meta(d);
 }
 
+static enum status
+op_write_history(void *ctx, struct history_id id, bool must_rejoin)
+{
+    struct disk *d = ctx;
+    d->meta.history = id;
+    if (must_rejoin && d->meta.rejoin == DISK_REJOIN_NONE)
+        d->meta.rejoin = DISK_REJOIN_WAITING;
+    return disk_write_meta(d);
+}
+
 /* Records a change of the voters in the meta files, before the log has it. A repair can then
  * tell that it would undo the change, even if the entry is destroyed. */
 static void
@@ -410,6 +420,7 @@ op_voted_after_grace(void *ctx)
 
 const struct rlog_disk_ops disk_ops = {
     .write_term = op_write_term,
+    .write_history = op_write_history,
     .append = op_append,
     .sync = op_sync,
     .read = disk_read_entry,

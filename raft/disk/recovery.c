@@ -270,6 +270,7 @@ fill_found(struct disk *d, const struct disk_scan *s, bool is_discarded)
     }
     f->term = d->meta.term;
     f->vote = d->meta.vote;
+    f->history = d->meta.history;
 }
 
 /* Makes the node start in the recovering state, in which it does not vote, if its

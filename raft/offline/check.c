@@ -363,6 +363,7 @@ fill_verdict(struct check *c, const struct disk_scan *s)
     v->node_id = d->node_id;
     v->term = d->meta.term == DISK_TERM_UNKNOWN ? 0 : d->meta.term;
     v->vote = d->meta.vote;
+    v->history = d->meta.history;
     v->is_crashed = d->boot.is_crashed;
     v->is_rejoining = d->meta.rejoin != DISK_REJOIN_NONE;
     v->damaged_bodies = d->salvaged_count;

@@ -65,6 +65,7 @@ struct disk_verdict {
      * the recovering state, in which it does not vote. */
     bool is_crashed;
     bool is_rejoining;
+    struct history_id history;
     /* The number of corrupt files, including files that a start does not need. */
     uint32_t damaged_files;
 };

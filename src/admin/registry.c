@@ -138,8 +138,8 @@ command_reply_removed(struct command *command)
 {
     if (command->node->is_split)
         command_fail(command, EXIT_REFUSED,
-                     "this node has a different log than its cluster: run the command on "
-                     "another node, and see 'Lost disk' in holdfast-cluster(7)");
+                     "this node has a different history than its cluster: run the command on "
+                     "another node, and see TWO HISTORIES in holdfast-cluster(7)");
     else if (!command->node->command_handlers->reply_removed_cb(command))
         command_fail(command, EXIT_REFUSED,
                      "this node, node %llu, has been removed from the cluster: run the "

@@ -28,6 +28,47 @@ is_split(const struct cluster_sample *c)
     return false;
 }
 
+static const char CHOOSE_HISTORY[] =
+    "Choose the history to keep. Stop each node of the other one, mount the right volume or move "
+    "its data directory away, and start it. See TWO HISTORIES in holdfast-cluster(7).";
+
+static void
+put_history(struct bytes *out, const struct history_sample *h)
+{
+    bytes_printf(out, "node %" PRIu64 " at %s has history %s up to entry %" PRIu64, h->node,
+                 h->address, history_id_text(h->id).text, h->last_index);
+}
+
+static void
+other_history(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct cluster_sample *c = of->cluster;
+    const char *cause = "Nodes have started without their volumes and created a new cluster, or "
+                        "a node has an old disk.";
+    bytes_put_text(&s->text, "The nodes have the data of different clusters: ");
+    put_history(&s->text, &c->history);
+    for (uint32_t i = 0; i < c->other_history_count; i++) {
+        const struct history_sample *other = &c->other_histories[i];
+        bytes_put_text(&s->text, i == 0 ? ", but " : ", and ");
+        put_history(&s->text, other);
+        if (other->id.founding == c->history.id.founding)
+            cause = "One side has run 'cluster recover', which replaces the other.";
+    }
+    bytes_put_u8(&s->text, '.');
+    bytes_printf(&s->cause, "%s The two sides exchange no data.", cause);
+    bytes_put_text(&s->next, CHOOSE_HISTORY);
+}
+
+static void
+node_copy(struct problem_text *s, const struct problem_subject *of)
+{
+    bytes_printf(&s->text, "A copy of the node connects from %s, and is refused.",
+                 of->node->copy_address);
+    bytes_put_text(&s->cause, "Its machine or its volume was cloned.");
+    bytes_put_text(&s->next, "Stop the copy. To create a second cluster with the same data, "
+                             "restore a backup (docs/operations/backup.md).");
+}
+
 static const char *explain_wait(uint64_t wait, uint64_t peer, struct bytes *out);
 
 /* Returns the health values of the observing node if it waits for other members before it takes
@@ -51,9 +92,9 @@ no_leader(struct problem_text *s, const struct problem_subject *of)
     bytes_printf(&s->text,
                  "Node %" PRIu64 " has no leader, so it cannot accept or deliver messages.",
                  c->node);
-    if (is_split(c)) {
-        bytes_put_text(&s->cause, "It has a different log than its cluster.");
-        bytes_put_text(&s->next, "Follow 'Lost disk' in holdfast-cluster(7).");
+    if (is_split(c) || c->other_history_count > 0) {
+        bytes_put_text(&s->cause, "It has a different history than other nodes.");
+        bytes_put_text(&s->next, "Follow TWO HISTORIES in holdfast-cluster(7).");
         return;
     }
     if (c->is_removed) {
@@ -282,6 +323,12 @@ explain_wait(uint64_t wait, uint64_t peer, struct bytes *out)
         bytes_printf(out, "Node %" PRIu64 " was restored from a backup, and this node was not.",
                      peer);
         return "Stop this node, move its data directory away, and restore it from the same file.";
+    case NODE_WAIT_HISTORIES:
+        bytes_printf(out,
+                     "Node %" PRIu64 " and another node have the data of different clusters. "
+                     "'holdfastctl problems' on that node compares them.",
+                     peer);
+        return CHOOSE_HISTORY;
     case NODE_WAIT_MISMATCH:
         bytes_printf(out, "Node %" PRIu64 " has a different initial-cluster.", peer);
         return "Give all nodes the same value and restart them.";
@@ -623,6 +670,8 @@ problem_text_init(struct problem_text *s, enum problem_kind kind, const struct p
         [PROBLEM_NODE_DOWN] = node_down,
         [PROBLEM_POSSIBLE_LOSS] = possible_loss,
         [PROBLEM_NODE_EMPTY] = node_empty,
+        [PROBLEM_OTHER_HISTORY] = other_history,
+        [PROBLEM_NODE_COPY] = node_copy,
         [PROBLEM_NODE_BEHIND] = node_behind,
         [PROBLEM_DISK_FULL] = disk_full,
         [PROBLEM_DISK_FILLING] = disk_filling,

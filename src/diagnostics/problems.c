@@ -95,6 +95,7 @@ void
 problems_check_cluster(struct problems *p, const struct cluster_sample *f, uint64_t now_ms)
 {
     p->worst = SEVERITY_NONE;
+    set(p, PROBLEM_OTHER_HISTORY, critical_if(f->other_history_count > 0, SEVERITY_NONE), now_ms);
     set(p, PROBLEM_NO_LEADER, critical_if(!f->is_serving, SEVERITY_NONE), now_ms);
     set(p, PROBLEM_KEY_EXPIRY, f->expiring_keys > 0 ? SEVERITY_WARN : SEVERITY_NONE, now_ms);
     set(p, PROBLEM_TIME_SKEW, skew_severity((uint64_t)llabs(f->time_skew_ms)), now_ms);
@@ -191,7 +192,10 @@ problems_check_node(struct problems *p,
         h[HEALTH_LOSS_MS]);
     set(p, PROBLEM_NODE_EMPTY, warn_if(h[HEALTH_WAIT] != NODE_WAIT_NONE), now_ms);
     set(p, PROBLEM_NODE_DOWN,
-        f->is_connected ? SEVERITY_NONE : critical_if(f->is_voter, SEVERITY_WARN), now_ms);
+        f->is_connected || f->has_other_history ? SEVERITY_NONE
+                                                : critical_if(f->is_voter, SEVERITY_WARN),
+        now_ms);
+    set(p, PROBLEM_NODE_COPY, warn_if(f->copy_address[0] != '\0'), now_ms);
     set(p, PROBLEM_NODE_BEHIND, warn_if(f->is_connected && f->lag_ms >= NODE_LAG_MS),
         now_ms - f->lag_ms);
     set(p, PROBLEM_NODE_CRASHING, critical_if(h[HEALTH_CRASHES] >= MANY_CRASHES, SEVERITY_NONE),

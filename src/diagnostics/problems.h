@@ -19,6 +19,7 @@
 /* Problems of equal severity are displayed in the order of this list. */
 /* clang-format off */
 #define PROBLEM_KINDS(X) \
+    X(PROBLEM_OTHER_HISTORY, "other-history") \
     X(PROBLEM_NO_LEADER, "no-leader") \
     X(PROBLEM_TIME_SKEW, "time-skew") \
     X(PROBLEM_BACKUP, "backup-overdue") \
@@ -26,6 +27,7 @@
     X(PROBLEM_NODE_DOWN, "node-down") \
     X(PROBLEM_POSSIBLE_LOSS, "possible-loss") \
     X(PROBLEM_NODE_EMPTY, "node-empty") \
+    X(PROBLEM_NODE_COPY, "node-copy") \
     X(PROBLEM_NODE_BEHIND, "node-behind") \
     X(PROBLEM_NODE_CRASHING, "node-crashing") \
     X(PROBLEM_DISK_FULL, "disk-full") \

@@ -152,6 +152,7 @@ offer_all_problems(const struct report *r, struct ranking *ranking)
     struct problems of_cluster = v->cluster_problems;
     if (!r->can_see_nodes) { /* A tenant must learn nothing about other keys or the members. */
         of_cluster.severity[PROBLEM_KEY_EXPIRY] = SEVERITY_NONE;
+        of_cluster.severity[PROBLEM_OTHER_HISTORY] = SEVERITY_NONE;
         of_cluster.severity[PROBLEM_LOGINS] = SEVERITY_NONE;
         of_cluster.severity[PROBLEM_TWO_VOTERS] = SEVERITY_NONE;
     }
@@ -189,6 +190,7 @@ report_nodes(struct report *r)
     struct json_writer *w = &r->w;
     if (!r->can_see_nodes)
         return;
+    json_put_string(w, "history", history_id_text(c->history.id).text);
     json_array_begin(w, "nodes");
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct node_sample *n = &c->nodes[i];

@@ -6,6 +6,7 @@
 #include "base/link_fault.h"
 #include "broker/broker.h"
 #include "broker/core/failures.h"
+#include "raft/history_id.h"
 
 /* A queue counts as full from this percentage of a limit. */
 #define SAMPLE_FULL_PERCENT 98
@@ -136,6 +137,7 @@ enum node_wait {
     NODE_WAIT_FOUNDING, /* It is about to create a new cluster. */
     NODE_WAIT_RESTORE,  /* A member was restored from a backup, and the node was not. */
     NODE_WAIT_MISSING,  /* No member has data, and the node's one-time admin key is gone. */
+    NODE_WAIT_HISTORIES, /* The members have different history ids. */
 };
 
 /* The values that each node measures locally and reports to the leader. */
@@ -202,13 +204,22 @@ struct node_sample {
     char address[128]; /* See rlog_member.address. */
     bool is_voter;
     bool is_connected;
-    uint64_t lag_entries; /* Only the leader knows lag_entries and lag_ms. */
+    bool has_other_history;
+    char copy_address[64]; /* The IP address of a running copy of the node, or "". */
+    uint64_t lag_entries;  /* Only the leader knows lag_entries and lag_ms. */
     uint64_t lag_ms;
     uint64_t health[HEALTH_COUNT]; /* All zero if the node has not reported. */
     struct loss_sample loss;
     struct link_fault fault; /* Why the observing node has no direct link to it. */
     bool is_relayed;
     bool is_silent; /* True if the link is open, but carries nothing. */
+};
+
+struct history_sample {
+    uint64_t node;
+    char address[128];
+    struct history_id id;
+    uint64_t last_index;
 };
 
 /* One node's view of the cluster. */
@@ -228,6 +239,10 @@ struct cluster_sample {
     uint32_t expiring_keys; /* The access keys that have just expired or will soon. */
     uint32_t node_count;
     struct node_sample nodes[LIMIT_PEERS];
+    struct history_sample history; /* That of the observing node. */
+    /* The running nodes that have another history. They need not be members. */
+    uint32_t other_history_count;
+    struct history_sample other_histories[LIMIT_PEERS];
 };
 
 /* Updates the fields of the sample f that can be read directly from the queue. Does not

@@ -56,9 +56,9 @@ bool
 node_ignores_frame(const struct node *n, uint64_t peer, uint8_t kind)
 {
     struct cluster_peer_info info;
-    if (!rlog_is_new(replica_rlog(n->replica), n->restored_index))
+    if (history_id_is_set(replica_history_id(n->replica)))
         return false;
-    /* A peer without the backup was accepted because it had no data. It may since have joined a
+    /* A peer without the backup was accepted because it had no history id. It may belong to a
      * cluster that was not restored, so it can only ask about this node's history. */
     if (n->backup_id != 0 && has_answered(n, peer, &info) &&
         cluster_feature_backup_id(info.features) != n->backup_id)
@@ -99,6 +99,7 @@ node_bootstrap_wait(const struct node *n, uint64_t *ret_peer)
         [RLOG_BOOTSTRAP_UNLISTED] = NODE_WAIT_UNLISTED,
         [RLOG_BOOTSTRAP_NO_QUORUM] = NODE_WAIT_QUORUM,
         [RLOG_BOOTSTRAP_MISSING] = NODE_WAIT_MISSING,
+        [RLOG_BOOTSTRAP_TWO_HISTORIES] = NODE_WAIT_HISTORIES,
         [RLOG_BOOTSTRAP_LISTENING] = NODE_WAIT_FOUNDING,
         [RLOG_BOOTSTRAP_FOUND] = NODE_WAIT_FOUNDING,
     };

@@ -307,6 +307,27 @@ sample_peer(struct node *n,
     f->health[HEALTH_DISK_SLOW] = p->is_slow;
 }
 
+/* Adds the processes that this node refuses to a sample that has the members. */
+static void
+sample_strangers(const struct node *n, struct cluster_sample *c)
+{
+    const struct cluster_stranger *s;
+    for (uint32_t i = 0; (s = cluster_stranger(n->cluster, i)) != NULL; i++) {
+        for (struct node_sample *f = c->nodes; f < c->nodes + c->node_count; f++) {
+            if (f->id == s->node && s->is_copy)
+                (void)snprintf(f->copy_address, sizeof f->copy_address, "%.63s", s->address);
+            else if (f->id == s->node)
+                f->has_other_history = true;
+        }
+        if (s->is_copy)
+            continue;
+        struct history_sample *h = &c->other_histories[c->other_history_count++];
+        *h =
+            (struct history_sample){.node = s->node, .id = s->history, .last_index = s->last_index};
+        memcpy(h->address, s->address, sizeof h->address);
+    }
+}
+
 static void
 scan_cluster(struct node *n, const struct replica_status *status, uint64_t now_ms)
 {
@@ -323,6 +344,9 @@ scan_cluster(struct node *n, const struct replica_status *status, uint64_t now_m
         .time_offset_ms = replica_state(n->replica)->time_offset.ms,
         .backup = replica_state(n->replica)->backup,
         .node_count = members.count,
+        .history = {.node = n->config->node_id,
+                    .id = replica_history_id(n->replica),
+                    .last_index = status->log.last_index},
     };
     for (uint32_t i = 0; i < members.count; i++) {
         struct node_sample *f = &c.nodes[i];
@@ -330,6 +354,7 @@ scan_cluster(struct node *n, const struct replica_status *status, uint64_t now_m
         f->is_voter = members.members[i].is_voter;
         memcpy(f->address, members.members[i].address, sizeof f->address);
         if (f->id == c.node) {
+            memcpy(c.history.address, f->address, sizeof c.history.address);
             f->is_connected = true;
             f->role = n->is_split                         ? "split"
                       : status->is_serving                ? "leader"
@@ -343,6 +368,7 @@ scan_cluster(struct node *n, const struct replica_status *status, uint64_t now_m
         c.voters += f->is_voter;
         c.voters_connected += f->is_voter && f->is_connected;
     }
+    sample_strangers(n, &c);
     const struct record_access *nearest;
     c.expiring_keys = problems_count_expiring_keys(
         replica_state(n->replica), sample_wall_ms(&c, diagnostics_time_ms(n)), &nearest);

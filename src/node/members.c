@@ -35,11 +35,9 @@ node_is_joining(const struct node *n)
 uint64_t
 node_features(const struct node *n)
 {
-    const struct rlog *r = replica_rlog(n->replica);
     return CLUSTER_FEATURE_FORMAT_VERSION(FORMAT_VERSION_CURRENT) |
            CLUSTER_FEATURE_BACKUP_ID(n->backup_id) |
-           (node_is_joining(n) ? CLUSTER_FEATURE_EMPTY : 0) |
-           (rlog_is_new(r, n->restored_index) || rlog_is_blank(r) ? CLUSTER_FEATURE_NEW : 0);
+           (node_is_joining(n) ? CLUSTER_FEATURE_EMPTY : 0);
 }
 
 static void
@@ -165,9 +163,7 @@ void
 node_watch_members(struct node *n, uint64_t now_ms)
 {
     follow_members(n);
-    /* Update the feature bits for new peer connections, because CLUSTER_FEATURE_NEW may
-     * no longer apply. */
-    cluster_set_features(n->cluster, node_features(n));
+    cluster_announce(n->cluster, node_features(n), n->watch.last_index);
     if (now_ms < n->members_at_ms)
         return;
     n->members_at_ms = now_ms + CHECK_INTERVAL_MS;
@@ -202,7 +198,7 @@ node_membership(const struct node *n)
  * `cluster recover` abandons the other members on purpose, so a non-member counts only if this
  * node still has its initial members. */
 static bool
-is_split_from(const struct node *n, const struct cluster_peer_info *peer)
+is_split_from(const struct node *n, const struct cluster_stranger *peer)
 {
     struct rlog_members members;
     struct rlog_status log;
@@ -210,49 +206,59 @@ is_split_from(const struct node *n, const struct cluster_peer_info *peer)
     rlog_get_status(replica_rlog(n->replica), &log);
     return log.role == RLOG_LEADER && rlog_members_is_sole_voter(&members, n->config->node_id) &&
            peer->members_index > index &&
-           (index == 1 || rlog_members_find(&members, peer->id) != NULL);
+           (index == 1 || rlog_members_find(&members, peer->node) != NULL);
+}
+
+/* The node does not exit, because each restart would accept clients for a moment. */
+static void
+become_split(struct node *n, uint64_t peer, const char *detail)
+{
+    n->is_split = n->is_removed = true;
+    net_drain(n->net, 0);
+    log_event(LOG_ERROR, "cluster.split", "peer=%llu detail=%s consequence=%s",
+              (unsigned long long)peer, log_quote(detail),
+              log_quote("this node accepts no clients; see TWO HISTORIES in holdfast-cluster(7)"));
 }
 
 void
-node_on_peer_hello(struct node *n, uint64_t peer)
+node_on_other_history(struct node *n, const struct cluster_stranger *peer, bool is_dialled)
 {
-    struct cluster_peer_info info;
-    if (n->is_split || cluster_peer(n->cluster, peer, &info) != ST_OK)
+    struct history_id own = replica_history_id(n->replica);
+    struct rlog_members members;
+    if (n->is_split || history_id_replaces(own, peer->history))
         return;
-    if (is_split_from(n, &info)) {
-        /* The node does not exit, because each restart would accept clients for a moment. */
-        n->is_split = n->is_removed = true;
-        net_drain(n->net, 0);
-        log_event(
-            LOG_ERROR, "cluster.split", "peer=%llu detail=%s consequence=%s",
-            (unsigned long long)peer,
-            log_quote("this node has served alone, but the peer has a newer membership"),
-            log_quote("this node accepts no clients; see 'Lost disk' in holdfast-cluster(7)"));
+    node_members(n, &members);
+    /* Only the process at a member's address counts, so that a recovered copy stops nobody. */
+    if (is_dialled && rlog_members_find(&members, peer->node) != NULL &&
+        history_id_replaces(peer->history, own))
+        become_split(n, peer->node, "'cluster recover' has replaced this node's cluster");
+    else if (is_split_from(n, peer))
+        become_split(n, peer->node,
+                     "this node has served alone, but the peer has a newer membership");
+}
+
+void
+node_on_history_id(struct node *n, bool must_reopen)
+{
+    if (n->cluster != NULL)
+        cluster_set_history(n->cluster, replica_history_id(n->replica));
+    if (!must_reopen)
         return;
-    }
-    /* If this node is newly initialized but a peer already has data, this node may be a
-     * voter that lost its disk, so it must not vote until it has caught up. A node with
-     * auto-init needs no such check, because it asked all members for their data before
-     * it initialized its directory, unless a restore created that directory. */
-    if ((n->config->is_auto_init && n->restored_index == 0) ||
-        (info.features & (CLUSTER_FEATURE_NEW | CLUSTER_FEATURE_EMPTY)) != 0 ||
-        !rlog_mark_empty(replica_rlog(n->replica), n->restored_index))
-        return;
-    log_event(LOG_WARN, "node.empty_data_dir", "peer=%llu detail=%s consequence=%s",
-              (unsigned long long)peer,
+    log_event(LOG_WARN, "node.empty_data_dir", "detail=%s consequence=%s",
               log_quote("this node's data directory is newly initialized, but the "
                         "cluster already has data"),
               log_quote("this node does not vote until it has caught up"));
-    if (disk_mark_empty(n->disk) != ST_OK) {
-        log_event(LOG_ERROR, "node.fatal", "detail=%s consequence=exiting",
-                  log_quote("cannot write the meta file"));
-        n->is_failed = true;
-        uv_stop(&n->loop);
-    } else if (n->restored_index == 0 && info.members_index > 1) {
-        /* The members have changed, so initial-cluster may not be the list that the cluster began
-         * with. Raft would never replace this node's entry 1, which has the same term as the
-         * cluster's. */
-        n->bootstrap.restart = NODE_RESTART_DISCARD;
-        uv_stop(&n->loop);
-    }
+    n->bootstrap.restart = NODE_RESTART_REJOIN;
+    uv_stop(&n->loop);
+}
+
+bool
+node_meet_peer(struct node *n, uint64_t peer)
+{
+    struct cluster_peer_info info;
+    if (n->bootstrap.restart != NODE_RESTART_NONE)
+        return false;
+    return history_id_is_set(replica_history_id(n->replica)) ||
+           (cluster_peer(n->cluster, peer, &info) == ST_OK &&
+            replica_meet_peer(n->replica, info.history));
 }

@@ -9,13 +9,13 @@
  * member list, returns the list that the peers have reported to a blank node
  * (raft/bootstrap.h), or else initial-cluster. */
 void node_members(const struct node *n, struct rlog_members *ret_members);
-/* Handles the hello of a peer.
- *
- * If this node's data directory is freshly initialized but the peer's is not, this
- * node may be a voter that lost its disk. The node is then marked as empty and does
- * not vote until it has caught up. The node stops with a failure if that mark cannot
- * be written. */
-void node_on_peer_hello(struct node *n, uint64_t peer);
+/* Handles a peer with another history, as cluster_callbacks.other_history_cb. The node becomes split
+ * if the peer proves that this node's history is the wrong one. */
+void node_on_other_history(struct node *n, const struct cluster_stranger *peer, bool is_dialled);
+/* Handles the history id that the node has stored, as replica_callbacks.history_cb. */
+void node_on_history_id(struct node *n, bool must_reopen);
+/* Calls replica_meet_peer() with the history id in the peer's hello. */
+bool node_meet_peer(struct node *n, uint64_t peer) MUST_USE;
 /* Returns true if the data directory was created by `cluster join` and the node has not
  * yet received a member list. */
 bool node_is_joining(const struct node *n);
@@ -32,7 +32,7 @@ uint32_t node_common_format_version(const struct node *n);
  * connected since this node started. */
 uint32_t node_max_format_version(const struct node *n, uint64_t id);
 /* Returns this node's membership as a static string: "voter", "standby", "joining" (it
- * has no data yet), "removed" or "split" (it has formed a second cluster). */
+ * has no data yet), "removed" or "split" (see node.is_split). */
 const char *node_membership(const struct node *n);
 
 #endif

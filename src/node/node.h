@@ -43,11 +43,11 @@ struct startup {
     bool is_replaying;
 };
 
-/* The change of its data directory for which a node has stopped, and after which it starts again. */
+/* The reason for which a node has stopped, and after which it starts again. */
 enum node_restart {
     NODE_RESTART_NONE,
-    NODE_RESTART_FOUND,   /* Writes the first entry of a new cluster. */
-    NODE_RESTART_DISCARD, /* Quarantines the first entry, which `data init` has written. */
+    NODE_RESTART_FOUND,  /* Writes the first entry of a new cluster. */
+    NODE_RESTART_REJOIN, /* Follows rule GATE_NEW in docs/internals/raft.md. */
 };
 
 /* The progress of a node that started without data (bootstrap.c). */
@@ -114,8 +114,8 @@ struct node {
     uint64_t members_committed;
     uint64_t members_at_ms; /* When to check next whether this node was removed. */
     bool is_removed;        /* True if the peers reject this node as a non-member. */
-    /* True if this node has served alone although its cluster has other voters. It then counts as
-     * removed, and exchanges no frames with its peers. */
+    /* True if this node has served alone although its cluster has other voters, or if `cluster recover`
+     * has replaced its cluster. It then counts as removed. */
     bool is_split;
     /* The numbers of the queues that the network threads have yet to be told about. */
     struct bytes changed_queues;

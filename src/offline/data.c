@@ -98,6 +98,7 @@ end_json(struct listing *l, const struct disk_verdict *v, const struct log_trial
     if (v->status != ST_OK)
         json_put_string(w, "damage", v->error.text);
     json_put_u64(w, "node", v->node_id);
+    json_put_string(w, "history", history_id_text(v->history).text);
     json_put_u64(w, "members", v->members.count);
     json_put_u64(w, "term", v->term);
     json_put_u64(w, "vote", v->vote);
@@ -125,6 +126,7 @@ print_verdict(const struct disk_verdict *v, const struct log_trial *trial)
                  (unsigned long long)v->last_term,
                  v->is_torn ? ", followed by a torn tail that will be truncated" : "",
                  v->is_rejoining ? ", rejoining" : "");
+    (void)printf("history %s\n", history_id_text(v->history).text);
     if (v->damaged_bodies > 0)
         (void)printf("%u entries contain messages with damaged bodies: the node can "
                      "start, and will list those messages as damaged dead letters\n",

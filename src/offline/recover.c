@@ -15,6 +15,7 @@
 #include "raft/rlog.h"
 
 #include <errno.h>
+#include <openssl/rand.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -58,7 +59,7 @@ print_done(uint64_t id)
                  (unsigned long long)id);
 }
 
-/* Starts a new term and appends the single-member configuration. */
+/* Starts a new branch of the history and a new term, and appends the single-member configuration. */
 static enum status
 write_entry(struct recovery *r, uint64_t id)
 {
@@ -67,7 +68,13 @@ write_entry(struct recovery *r, uint64_t id)
     alone.members[0] = *rlog_members_find(&r->members, id);
     alone.members[0].is_voter = true;
     uint64_t term = r->log->found.term + 1;
-    enum status st = r->log->ops->write_term(r->log->ctx, term, 0);
+    uint32_t random;
+    if (RAND_bytes((uint8_t *)&random, sizeof random) != 1)
+        return ST_IO;
+    enum status st = r->log->ops->write_history(
+        r->log->ctx, history_id_branch(r->log->found.history, random), false);
+    if (st == ST_OK)
+        st = r->log->ops->write_term(r->log->ctx, term, 0);
     if (st != ST_OK)
         return st;
     rlog_members_encode(&alone, &payload);

@@ -120,21 +120,6 @@ check_node(const struct backup_options *o)
                        "%s; a restore requires a new or empty data directory", error.text);
 }
 
-static int
-check_cluster(const struct backup_options *o, const struct loaded_backup *l)
-{
-    uint8_t id[16];
-    config_cluster_id(o->config, id);
-    if (memcmp(id, l->info.cluster_id, sizeof id) != 0)
-        return EXIT_DONE;
-    return backup_fail(
-        o, EXIT_FAILED,
-        "%s: the backup comes from a cluster with the same cluster-token. Choose a "
-        "different token, because a surviving node of the old cluster could otherwise "
-        "take part in the new cluster",
-        o->config->file);
-}
-
 int
 backup_restore(const struct backup_options *options)
 {
@@ -146,9 +131,7 @@ backup_restore(const struct backup_options *options)
         code = backup_load(options, &l);
     if (code != EXIT_DONE)
         return code;
-    code = check_cluster(options, &l);
-    if (code == EXIT_DONE)
-        code = backup_check_seekable(options, &l);
+    code = backup_check_seekable(options, &l);
     if (code == EXIT_DONE)
         code = backup_keep_queue(options, &l);
     if (code == EXIT_DONE && options->admin_key != NULL)

@@ -8,6 +8,7 @@ src_replica_libreplica_a_SOURCES = \
 	src/replica/clock.c src/replica/clock.h \
 	src/replica/consistency.c src/replica/consistency.h \
 	src/replica/disk.c \
+	src/replica/history.c \
 	src/replica/internal.h \
 	src/replica/key_use.c src/replica/key_use.h \
 	src/replica/leader_change.c src/replica/leader_change.h \

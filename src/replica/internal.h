@@ -84,6 +84,7 @@ struct replica {
     struct backlog_pins pins;
     struct replica_callbacks callbacks;
     uint64_t id;
+    uint64_t history_random;
     uint64_t election_ms;
     uint64_t now_ms;
     /* The value of rlog_members_generation() when the voters were last copied to the
@@ -123,6 +124,7 @@ struct replica {
     uint64_t snapshot_retry_ms; /* The earliest retry after a snapshot failed. */
     bool has_own_term;          /* True if a log entry of the current term has been applied. */
     bool is_fenced;
+    bool must_reopen; /* The argument of history_cb. */
     /* True if the consistency check failed and fatal_cb was called. */
     bool is_inconsistent;
     /* True if a snapshot has begun and its result is not known yet. */
@@ -192,6 +194,20 @@ uint64_t serving_deadline(const struct replica *r);
  * ST_INVALID if it is malformed. */
 enum status serving_receive(
     struct replica *r, uint64_t peer, uint8_t kind, struct blob *body, uint64_t now_ms) MUST_USE;
+
+/* --- The history id (history.c) --- */
+
+/* Returns the founding bits for this leader's EPOCH record, which are 0 if the node has an id. */
+uint64_t history_proposal(const struct replica *r);
+/* Stores the id that a committed entry proposes, unless the node has one. Returns false if the log
+ * has stopped. */
+bool history_apply(struct replica *r, const struct rlog_entry *entry) MUST_USE;
+/* Empties disk->found if it has only entries that a rejoining node got before it adopted its id. They
+ * may have the same terms and indexes as the cluster's entries, so Raft would never replace them. */
+void history_ignore_unrelated_log(struct rlog_disk *disk, bool is_rejoining);
+/* Implements rlog_callbacks.history_cb. */
+void history_stored_cb(void *ctx, bool must_reopen);
+
 /* --- Disk conditions (disk.c) --- */
 /* A new leader waits this long before it transfers leadership because of a full or slow
  * disk. */

@@ -112,6 +112,7 @@ try_epoch(struct replica *r)
         return;
     if (!cluster_clock_can_lead(&r->time, r->now_ms))
         return;
+    record.history = history_proposal(r);
     cluster_clock_restore_offset(&r->time, r->state->time_offset.ms);
     entry_begin(&entry, r->state->format_version,
                 cluster_clock_lead(&r->time, r->term, r->state->timestamp_ms + 1, r->now_ms));
@@ -124,7 +125,7 @@ try_epoch(struct replica *r)
     bytes_fini(&entry);
     r->leader_change.previous = r->state->epoch_leader;
     enter(r, PHASE_CLAIMED);
-    if (rlog_submit(r->rlog, payload, false, &r->epoch_index) != ST_OK) {
+    if (rlog_submit(r->rlog, payload, record.history != 0, &r->epoch_index) != ST_OK) {
         if (r->phase == PHASE_CLAIMED)
             enter(r, PHASE_CLAIMING); /* Retry in the next iteration. */
         r->epoch_index = 0;
@@ -201,7 +202,7 @@ static void
 apply_cb(void *ctx, const struct rlog_entry *entry)
 {
     struct replica *r = ctx;
-    if (!state_is_readable(r->state))
+    if (!state_is_readable(r->state) || !history_apply(r, entry))
         return; /* The node stops at the end of this iteration. */
     r->last_applied = entry->index;
     if (entry->is_sync)
@@ -286,6 +287,7 @@ replica_open(const struct replica_options *options,
     struct replica *r = mem_calloc(1, sizeof *r);
     r->callbacks = *callbacks;
     r->id = options->rlog.id;
+    r->history_random = options->history_random;
     r->election_ms = options->rlog.election_ms;
     snapshotter_init(&r->snapshotter, options->snapshot_bytes, options->broker.messages_bytes);
     r->now_ms = r->last_iteration_ms = now_ms;
@@ -309,9 +311,11 @@ replica_open(const struct replica_options *options,
         .incoming_cb = catch_up_incoming_cb,
         .hold_cb = catch_up_hold_cb,
         .stalled_cb = replica_stalled_cb,
+        .history_cb = history_stored_cb,
         .fatal_cb = fatal_cb,
         .ctx = r,
     };
+    history_ignore_unrelated_log(disk, options->rlog.is_rejoining);
     enum status st = rlog_open(&options->rlog, disk, &log_callbacks, now_ms, &r->rlog);
     if (st != ST_OK) {
         replica_close(r);

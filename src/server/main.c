@@ -239,26 +239,20 @@ assertion_failed_cb(void *ctx, const char *assertion)
     _exit(1);
 }
 
-/* Makes the change to the closed data directory for which the node has stopped. Logs the result
- * and returns true on success. */
+/* Writes the first entry of a new cluster to the closed data directory. Logs the result and returns
+ * true on success. */
 static bool
-prepare_restart(const struct config *c, enum node_restart restart)
+found_cluster(const struct config *c)
 {
-    struct disk_options disk = {.dir = c->data_dir, .node_id = c->node_id};
-    char quarantine[DISK_QUARANTINE_NAME_BYTES];
+    uint8_t cluster_id[DISK_CLUSTER_ID_BYTES];
     struct disk_error error;
-    config_cluster_id(c, disk.cluster_id);
+    config_cluster_id(c, cluster_id);
     enum status st =
-        restart == NODE_RESTART_FOUND
-            ? disk_init_from_blank(disk.dir, c->node_id, disk.cluster_id, &c->initial_cluster,
-                                   &error)
-            : disk_quarantine(&disk,
-                              "'data init' wrote this log for a member of an existing cluster",
-                              quarantine, &error);
+        disk_init_from_blank(c->data_dir, c->node_id, cluster_id, &c->initial_cluster, &error);
     if (st != ST_OK)
         log_event(LOG_ERROR, "disk.refused", "status=%s detail=%s", log_quote(status_name(st)),
                   log_quote(error.text));
-    else if (restart == NODE_RESTART_FOUND)
+    else
         log_event(LOG_INFO, "bootstrap.founded", "members=%u detail=%s",
                   (unsigned)c->initial_cluster.count,
                   log_quote("no member has data, so this node starts a new cluster"));
@@ -266,7 +260,7 @@ prepare_restart(const struct config *c, enum node_restart restart)
 }
 
 /* Opens, runs and closes the node. Returns the exit code, or -1 if the node must start
- * again because it has quarantined its data or created a new cluster. dev is NULL
+ * again because it has quarantined its data, created a new cluster or must rejoin one. dev is NULL
  * without --dev. */
 static int
 run_once(struct config *c, struct dev *dev, bool has_log_file)
@@ -289,7 +283,7 @@ run_once(struct config *c, struct dev *dev, bool has_log_file)
         enum node_restart restart = n->bootstrap.restart;
         node_close(n);
         if (restart != NODE_RESTART_NONE)
-            return prepare_restart(c, restart) ? -1 : 1;
+            return restart == NODE_RESTART_REJOIN || found_cluster(c) ? -1 : 1;
     }
     if (failure.status != ST_OK && rejoin_try(c, &failure) == ST_OK)
         return -1;

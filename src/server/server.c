@@ -52,7 +52,7 @@ static void
 send_cb(void *ctx, uint64_t peer, const struct rlog_frame *frame)
 {
     struct node *n = ctx;
-    if (n->cluster != NULL && !n->is_split)
+    if (n->cluster != NULL)
         cluster_send(n->cluster, peer, frame);
 }
 
@@ -137,7 +137,7 @@ frame_cb(void *ctx, uint64_t peer, uint8_t kind, struct blob *body)
     struct node *n = ctx;
     if (n->is_failed || n->cluster == NULL)
         return ST_CLOSED;
-    if (n->is_split)
+    if (!node_meet_peer(n, peer))
         return ST_OK;
     if (kind == CONTROL_REQUEST || kind == CONTROL_REPLY)
         return control_frame(n->control, peer, kind, blob_slice(body));
@@ -155,18 +155,24 @@ data_cb(void *ctx, uint64_t peer, bool is_partial)
 }
 
 static void
-hello_cb(void *ctx, uint64_t peer)
+history_cb(void *ctx, bool must_reopen)
+{
+    node_on_history_id(ctx, must_reopen);
+}
+
+static void
+other_history_cb(void *ctx, const struct cluster_stranger *stranger, bool is_dialled)
 {
     struct node *n = ctx;
     if (!n->is_failed && n->cluster != NULL)
-        node_on_peer_hello(n, peer);
+        node_on_other_history(n, stranger, is_dialled);
 }
 
 static void
 up_cb(void *ctx, uint64_t peer)
 {
     struct node *n = ctx;
-    if (n->is_failed || n->cluster == NULL)
+    if (n->is_failed || n->cluster == NULL || !node_meet_peer(n, peer))
         return;
     replica_peer_up(n->replica, peer, node_now_ms());
 }
@@ -259,7 +265,9 @@ open_replica(struct node *n)
 {
     const struct config *c = n->config;
     uint64_t seed = 0;
+    uint64_t history_random = 0;
     random_cb(NULL, &seed, sizeof seed);
+    random_cb(NULL, &history_random, sizeof history_random);
     struct disk_status disk;
     disk_get_status(n->disk, &disk);
     const struct replica_options options = {
@@ -290,11 +298,13 @@ open_replica(struct node *n)
         .stores = {[STORE_ARCHIVE] = store_thread_worker(n->stores[STORE_ARCHIVE]),
                    [STORE_BACKLOG] = store_thread_worker(n->stores[STORE_BACKLOG])},
         .snapshot_bytes = node_snapshot_bytes(n),
+        .history_random = history_random,
     };
     const struct replica_callbacks callbacks = {
         .send_cb = send_cb,
         .route_cb = route_cb,
         .fatal_cb = fatal_cb,
+        .history_cb = history_cb,
         .event_cb = event_cb,
         .progress_cb = node_load_progress_cb,
         .load_cb = node_check_load_cb,
@@ -326,11 +336,12 @@ open_cluster(struct node *n)
         .cert_file = c->cluster_cert,
         .key_file = c->cluster_key,
         .features = node_features(n),
+        .history = replica_history_id(n->replica),
     };
     const struct cluster_callbacks callbacks = {
         .frame_cb = frame_cb,
         .data_cb = data_cb,
-        .hello_cb = hello_cb,
+        .other_history_cb = other_history_cb,
         .up_cb = up_cb,
         .down_cb = down_cb,
         .ctx = n,

@@ -62,6 +62,7 @@ handle_cluster_status(struct command *command)
     json_put_u64(&w, "node", n->config->node_id);
     json_put_string(&w, "role", rlog_role_name(s.log.role));
     json_put_string(&w, "member", node_membership(n));
+    json_put_string(&w, "history", history_id_text(replica_history_id(n->replica)).text);
     json_put_u64(&w, "leader", s.log.leader);
     json_put_u64(&w, "term", s.log.term);
     json_put_u64(&w, "first_index", s.log.first_index);
@@ -92,7 +93,7 @@ handle_cluster_status(struct command *command)
         bytes_put_text(&command->text, "none");
     bytes_printf(&command->text, ", commit %llu, applied %llu%s%s%s%s",
                  (unsigned long long)s.log.commit_index, (unsigned long long)s.log.applied_index,
-                 n->is_split          ? ", SPLIT: the other nodes have a different log"
+                 n->is_split          ? ", SPLIT: the other nodes have a different history"
                  : n->is_removed      ? ", REMOVED: the other nodes reject this node"
                  : s.log.is_rejoining ? ", rejoining: does not vote until it has recovered all data"
                  : s.log.is_recovering ? ", recovering"

@@ -507,6 +507,9 @@ make_status(struct control_reply *a)
     if (text.size == 0)
         bytes_put_text(&text,
                        "The nodes and the queues that this key may not inspect are omitted.\n\n");
+    struct slice history = reply_text(&a->fields, "history");
+    if (history.size > 0)
+        bytes_printf(&text, "history: %.*s\n", (int)history.size, (const char *)history.data);
     put_backup(&a->fields, &text);
     put_problems(&a->fields, &text);
     put_table(&STATUS_QUEUES, a, "\n", &text);

@@ -559,8 +559,7 @@ check_target(struct move *m)
             break;
         if (strcmp(there.cluster, m->status.cluster) == 0)
             code = ctl_fail(m->o, CTL_USAGE,
-                            "the context '%s' refers to the source cluster, or to one "
-                            "with the same cluster-token",
+                            "the context '%s' refers to the source cluster, or to a clone of it",
                             m->o->to);
         else if (!is_new && strcmp(there.cluster, m->status.target) != 0)
             code = ctl_fail(m->o, CTL_REFUSED,

@@ -338,6 +338,7 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
         return ST_OK;
     case RECORD_EPOCH:
         CODE_U64(c, record->leader);
+        CODE_U64(c, record->history);
         return ST_OK;
     case RECORD_TRANSFER:
         CODE_U8(c, record->is_transferring);

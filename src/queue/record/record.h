@@ -38,7 +38,10 @@ struct record {
     enum record_type type;
     uint64_t queue; /* The queue number, or 0 if record_has_queue() is false. */
     union {
-        uint64_t leader;                /* For EPOCH, the leader's node id. */
+        struct {
+            uint64_t leader;  /* For EPOCH, the leader's node id. */
+            uint64_t history; /* For EPOCH, the founding bits of a proposed history id, or 0. */
+        };
         uint32_t format_version;        /* For FORMAT_VERSION. */
         struct time_offset time_offset; /* For TIME_OFFSET. */
         /* For DEDUPS_FORGET and TOPIC_TRIM, the number of ids or segments to remove. */

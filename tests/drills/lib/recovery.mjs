@@ -130,15 +130,16 @@ const PROCEDURES = {
     refuses: hasReachableSurvivor,
     rejoins: () => true,
   },
+  // The cluster-token is unchanged.
   restore: {
     origins: CREATED,
     isManual: true,
     async apply(m) {
       await m.wipe();
       m.set("auto-init", "no");
-      m.set("cluster-token", "the-token-of-the-restored-cluster");
       return m.run(`restore backup --config ${m.config}`);
     },
+    refuses: isContacted,
   },
   "restore again": {
     origins: RESTORED,
@@ -177,7 +178,7 @@ const EXCEPTIONS = [
   {
     when: (c) => c.procedure === "cluster recover" && !c.isReachable,
     page: CLUSTER_PAGE,
-    says: "Never start another node with its old data, because that would create two clusters.",
+    says: "Never start another node with its old data, because that would create two clusters",
     keeps: "everything",
     isIntended: true,
   },
@@ -189,10 +190,11 @@ const EXCEPTIONS = [
     isIntended: true,
   },
   {
-    when: (c) => c.procedure === "restore" && c.hasLoneFounder && !c.isTotal,
+    when: (c) => c.procedure === "restore" && c.hasLoneFounder && !c.isTotal && !c.isReachable,
     page: BACKUP_PAGE,
-    says: "It cannot join, because the restored cluster has a new token. Stop it, so that clients do not reach it.",
+    says: "Stop all surviving nodes first.",
     keeps: "backup",
+    isDetected: true,
   },
   {
     when: (c) => ["restore", "setup restore"].includes(c.procedure) && c.isTotal,

@@ -287,10 +287,7 @@ test("a backup client that disconnects or stalls does not affect other clients",
   assert.equal(backup(leader, "afterwards").status, 0);
 });
 
-test("a restore into the same cluster, or over data, is refused", () => {
-  const same = ctl("restore", path("of-leader"), "--config", elsewhere());
-  assert.equal(same.status, 1);
-  assert.match(same.stderr, /Choose a different token/);
+test("a restore over data is refused", () => {
   writeFileSync(
     path("other.conf"),
     readFileSync(config(1), "utf8").replace(/^cluster-token = .*/m, "cluster-token = the-restored-one"),

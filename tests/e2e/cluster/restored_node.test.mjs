@@ -1,7 +1,7 @@
 // Tests that a node that has only its backup keeps that data if the other members were not restored.
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { Cluster, program, sleep, until } from "../lib/harness.mjs";
@@ -31,7 +31,6 @@ function start(node) {
 /** Replaces the data directory of a stopped node with the one that the command creates. */
 function create(node, ...command) {
   const config = configOf(node);
-  writeFileSync(config, readFileSync(config, "utf8").replace(/^(cluster-token =) .*/m, "$1 the-restored-one"));
   rmSync(join(node.dir, "data"), { recursive: true });
   assert.equal(run(...command, "--config", config).status, 0);
 }

@@ -13,7 +13,7 @@
  * fails the test. */
 static const uint8_t vector_keepalive[] = {0, 0, 0, 0, 32, 0, 0, 0, 0x01, 0xa6, 0x0d, 0x5b};
 
-#define ADDRESS_OFFSET 50 /* The offset in the body of a hello. */
+#define ADDRESS_OFFSET 82 /* The offset in the body of a hello. */
 
 static struct frame_hello
 example(void)
@@ -23,6 +23,9 @@ example(void)
     for (uint8_t i = 0; i < 16; i++)
         hello.cluster_id[i] = i;
     hello.members_index = 77;
+    hello.history = (struct history_id){78, 79};
+    hello.last_index = 80;
+    hello.process = 81;
     strcpy(hello.cluster_address, "10.0.0.1:9453");
     return hello;
 }
@@ -153,7 +156,7 @@ START_TEST(refusal_codes_are_stable)
 {
     for (uint8_t code = 0; code < 255; code++) {
         enum frame_refusal refusal = frame_refusal_read(slice_of(&code, 1));
-        ck_assert_int_eq(refusal, code >= 1 && code <= 8 ? code : 6);
+        ck_assert_int_eq(refusal, code >= 1 && code <= 10 ? code : 6);
         ck_assert_ptr_nonnull(frame_refusal_name(refusal));
     }
     ck_assert_int_eq(frame_refusal_read(slice_of("", 0)), FRAME_REFUSE_HELLO);

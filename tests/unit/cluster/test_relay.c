@@ -209,6 +209,19 @@ START_TEST(only_the_cut_direction_is_relayed)
 }
 END_TEST
 
+START_TEST(a_link_that_either_end_has_closed_carries_nothing_until_it_is_replaced)
+{
+    cut();
+    relay_close(&nodes[1 + _i].relay, 2 - _i);
+    send_frame(1, 2);
+    expect(2, "");
+    run((uint64_t)RELAY_TIMEOUT_TICKS * RELAY_TICK_MS + SWITCH_MS);
+    expect(1, "down2 redial2 up2 ");
+    send_frame(1, 2);
+    expect(2, "close1 relayed1 ");
+}
+END_TEST
+
 START_TEST(a_frame_of_a_replaced_link_is_dropped)
 {
     cut();
@@ -337,6 +350,8 @@ relay_suite(void)
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_add_test(tcase, only_the_cut_direction_is_relayed);
     tcase_add_test(tcase, a_frame_of_a_replaced_link_is_dropped);
+    tcase_add_loop_test(
+        tcase, a_link_that_either_end_has_closed_carries_nothing_until_it_is_replaced, 0, 2);
     tcase_add_test(tcase, a_healthy_cluster_exchanges_no_relay_frames);
     tcase_add_loop_test(tcase, a_link_to_the_leader_or_between_followers_is_relayed, 1, 3);
     tcase_add_test(tcase, a_late_accept_does_not_reorder_frames);

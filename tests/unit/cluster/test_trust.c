@@ -247,6 +247,62 @@ START_TEST(nodes_of_one_backup_and_a_later_joiner_are_accepted)
 }
 END_TEST
 
+/* Node 1 does not dial node 2, as after `cluster recover`. */
+START_TEST(nodes_with_different_histories_refuse_each_other_and_both_know_why)
+{
+    struct cluster_options one = rig_options(&rig, 1);
+    struct cluster_options two = rig_options(&rig, 2);
+    one.members.count = 1;
+    one.history = (struct history_id){7, 1};
+    two.history = (struct history_id){7, 0};
+    ck_assert_int_eq(rig_start_with(&rig, &one), ST_OK);
+    ck_assert_int_eq(rig_start_with(&rig, &two), ST_OK);
+    cluster_announce(rig.nodes[1].cluster, 0, 99);
+    expect_refused("event=cluster.other_history peer=1");
+    ck_assert_uint_eq(cluster_stranger(rig.nodes[1].cluster, 0)->node, 2);
+    ck_assert_uint_eq(cluster_stranger(rig.nodes[2].cluster, 0)->last_index, 99);
+    ck_assert_ptr_null(cluster_stranger(rig.nodes[2].cluster, 1));
+}
+END_TEST
+
+START_TEST(a_new_history_id_closes_the_links_of_the_peers_that_have_not_announced_it)
+{
+    struct cluster_options two = rig_options(&rig, 2);
+    struct cluster_peer_info info;
+    two.history.founding = 7;
+    rig_start(&rig, 1);
+    ck_assert_int_eq(rig_start_with(&rig, &two), ST_OK);
+    rig_start(&rig, 3);
+    ck_assert(rig_connect(&rig, 1, 2) && rig_connect(&rig, 1, 3));
+    cluster_set_history(rig.nodes[1].cluster, two.history);
+    ck_assert(rig_is_up(&rig, 1, 2) && !rig_is_up(&rig, 1, 3));
+    ck_assert(rig_connect(&rig, 1, 3));
+    ck_assert_int_eq(cluster_peer(rig.nodes[3].cluster, 1, &info), ST_OK);
+    ck_assert_uint_eq(info.history.founding, 7);
+}
+END_TEST
+
+START_TEST(a_second_process_of_a_connected_member_is_refused)
+{
+    struct raw copy;
+    rig_start(&rig, 1);
+    rig_start(&rig, 2);
+    ck_assert(rig_connect(&rig, 1, 2));
+    for (int i = 0; i < 2; i++) {
+        /* The first refusal could concern a member whose machine has restarted. */
+        ck_assert_ptr_null(cluster_stranger(rig.nodes[1].cluster, 0));
+        ck_assert(raw_connect(&copy, &rig, 1, 2));
+        ck_assert(!raw_greet(&copy, 2));
+        raw_close(&copy);
+        rig_idle(&rig, 10);
+        cluster_send_user(rig.nodes[2].cluster, 1, CLUSTER_FRAME_USER, slice_from_text("alive"));
+        rig_idle(&rig, 100);
+    }
+    ck_assert_str_eq(cluster_stranger(rig.nodes[1].cluster, 0)->address, "127.0.0.1");
+    ck_assert_uint_eq(rig.nodes[1].downs[2] + rig.nodes[2].downs[1], 0);
+}
+END_TEST
+
 /* The unknown node may be the leader, which must connect to replicate the entry that
  * adds it. */
 START_TEST(a_node_with_a_newer_configuration_is_a_provisional_peer)
@@ -481,6 +537,10 @@ trust_suite(void)
     tcase_add_test(tcase, an_empty_standby_is_accepted);
     tcase_add_test(tcase, nodes_restored_from_different_backups_refuse_each_other);
     tcase_add_test(tcase, nodes_of_one_backup_and_a_later_joiner_are_accepted);
+    tcase_add_test(tcase, nodes_with_different_histories_refuse_each_other_and_both_know_why);
+    tcase_add_test(tcase,
+                   a_new_history_id_closes_the_links_of_the_peers_that_have_not_announced_it);
+    tcase_add_test(tcase, a_second_process_of_a_connected_member_is_refused);
     tcase_add_test(tcase, a_node_with_a_newer_configuration_is_a_provisional_peer);
     tcase_add_test(tcase, a_provisional_peer_is_dropped_when_the_members_need_its_slot);
     tcase_add_test(tcase, a_peer_with_the_same_node_id_is_refused_with_a_reason);

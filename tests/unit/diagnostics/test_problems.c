@@ -190,6 +190,9 @@ static const struct {
     const char *expected;
 } NODES[] = {
     {{.is_connected = true, .lag_ms = 4999}, ""},
+    {{.is_voter = true, .has_other_history = true}, ""},
+    {{.is_connected = true, .copy_address = "10.0.0.9"},
+     "warn node-copy: A copy of the node connects from 10.0.0.9, and is refused."},
     {{.is_connected = true, .lag_ms = 5000},
      "warn node-behind: The node is at least 5 seconds behind the leader."},
     {HEALTH([HEALTH_CRASHES] = 2), ""},

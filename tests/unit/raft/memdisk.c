@@ -19,6 +19,15 @@ op_write_term(void *ctx, uint64_t term, uint64_t vote)
     return ST_OK;
 }
 
+static enum status
+op_write_history(void *ctx, struct history_id id, bool must_rejoin)
+{
+    struct memdisk *d = ctx;
+    d->history = id;
+    d->must_rejoin = must_rejoin;
+    return ST_OK;
+}
+
 static void
 push(struct memdisk *d, const struct rlog_entry *e)
 {
@@ -243,6 +252,7 @@ op_voted_after_grace(void *ctx)
 
 static const struct rlog_disk_ops mem_ops = {
     .write_term = op_write_term,
+    .write_history = op_write_history,
     .append = op_append,
     .sync = op_sync,
     .read = op_read,
@@ -318,6 +328,7 @@ memdisk_open(struct memdisk *d)
     f->term = d->term;
     f->vote = d->vote;
     f->commit = d->commit;
+    f->history = d->history;
     if (m != NULL)
         f->snapshot = m->meta;
     f->entries = mem_calloc(d->count + 1, sizeof *f->entries);

@@ -22,6 +22,8 @@ struct memdisk {
     uint64_t term;
     uint64_t vote;
     unsigned term_writes;
+    struct history_id history;
+    bool must_rejoin; /* The last argument of write_history. */
     /* The record stream since the last open or snapshot install. */
     struct mem_record *records;
     size_t count;

@@ -171,12 +171,56 @@ START_TEST(an_answer_from_before_the_first_election_does_not_report_a_lost_quoru
 }
 END_TEST
 
+static void
+answer_with_id(struct lone *l, uint64_t peer, struct history_id id)
+{
+    struct bytes body = {0};
+    struct rlog_history h = {.term = 2, .last_term = 2, .last_index = 9, .id = id};
+    rig_members(3, &h.members);
+    rlog_wire_put_history(&body, &h);
+    ck_assert_int_eq(rig_inject(l->n, peer, RLOG_FRAME_HISTORY, &body), ST_OK);
+    bytes_fini(&body);
+}
+
+START_TEST(a_blank_node_does_not_choose_between_two_histories)
+{
+    const struct history_id real = {.founding = 7};
+    struct lone l;
+    blank_start(&l, 3);
+    answer_with_id(&l, 2, real);
+    answer_with_id(&l, 3, (struct history_id){.founding = 8});
+    rig_run(l.rig, LISTEN_MS);
+    ck_assert(is_in(&l, RLOG_BOOTSTRAP_TWO_HISTORIES, 3));
+    ck_assert(!history_id_is_set(l.n->disk.history));
+    rlog_peer_down(l.n->r, 3, true, l.rig->now_ms);
+    rig_run(l.rig, LISTEN_MS);
+    ck_assert(is_in(&l, RLOG_BOOTSTRAP_SILENT, 3));
+    answer_with_id(&l, 3, real);
+    ck_assert(!rlog_is_blank(l.n->r));
+    ck_assert_uint_eq(l.n->disk.history.founding, real.founding);
+    lone_end(&l);
+}
+END_TEST
+
+START_TEST(a_blank_node_ignores_the_answer_of_a_replaced_history)
+{
+    const struct history_id old = {.founding = 7};
+    struct lone l;
+    blank_start(&l, 3);
+    answer_with_id(&l, 2, history_id_branch(old, 5));
+    answer_with_id(&l, 3, old);
+    ck_assert(is_in(&l, RLOG_BOOTSTRAP_SILENT, 3));
+    lone_end(&l);
+}
+END_TEST
+
 START_TEST(a_history_with_entries_but_no_members_is_rejected)
 {
     struct lone l;
     struct bytes body = {0};
     blank_start(&l, 3);
-    rlog_wire_put_history(&body, &(struct rlog_history){2, 2, 5, {0}});
+    rlog_wire_put_history(&body,
+                          &(struct rlog_history){.term = 2, .last_term = 2, .last_index = 5});
     ck_assert_int_eq(rig_inject(l.n, 2, RLOG_FRAME_HISTORY, &body), ST_INVALID);
     bytes_fini(&body);
     lone_end(&l);
@@ -197,6 +241,8 @@ suite_bootstrap(void)
     tcase_add_test(t, a_blank_node_asks_the_members_of_the_most_recent_log);
     tcase_add_test(t, two_blank_nodes_of_three_wait_for_the_operator);
     tcase_add_test(t, an_answer_from_before_the_first_election_does_not_report_a_lost_quorum);
+    tcase_add_test(t, a_blank_node_does_not_choose_between_two_histories);
+    tcase_add_test(t, a_blank_node_ignores_the_answer_of_a_replaced_history);
     tcase_add_test(t, a_history_with_entries_but_no_members_is_rejected);
     suite_add_tcase(s, t);
     return s;

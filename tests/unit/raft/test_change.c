@@ -252,19 +252,20 @@ START_TEST(a_new_node_in_an_existing_cluster_is_marked_as_rejoining)
     struct diskrig g;
     struct rlog_status s;
     diskrig_init(&g);
-    ck_assert_int_eq(diskrig_open_disk(&g), ST_OK);
+    ck_assert_int_eq(diskrig_open(&g), ST_OK);
     ck_assert(!disk_is_rejoining(g.disk));
-    ck_assert_int_eq(disk_mark_empty(g.disk), ST_OK);
+    ck_assert(!rlog_set_history_id(g.r, (struct history_id){7, 9}, true));
     diskrig_close(&g, false);
     ck_assert_int_eq(diskrig_open_disk(&g), ST_OK);
     ck_assert(disk_is_rejoining(g.disk) && !disk_is_joining(g.disk));
+    ck_assert_str_eq(history_id_text(disk_rlog(g.disk)->found.history).text,
+                     "0000000000000007-0-00000009");
     diskrig_close(&g, false);
     diskrig_fini(&g);
     diskrig_init(&g);
     /* A single node elects itself and is not new. */
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
     ck_assert(!rlog_is_new(g.r, 0));
-    ck_assert(!rlog_mark_empty(g.r, 0));
     rlog_get_status(g.r, &s);
     ck_assert(!s.is_recovering);
     diskrig_fini(&g);

@@ -129,7 +129,6 @@ START_TEST(a_restored_node_is_new_until_its_first_election)
     ck_assert(rlog_is_new(g.r, INDEX));
     ck_assert(!rlog_is_new(g.r, INDEX - 1));
     ck_assert(votes_for_restored_peer());
-    ck_assert(!rlog_mark_empty(g.r, INDEX));
 }
 END_TEST
 
@@ -138,8 +137,9 @@ START_TEST(a_restored_node_that_is_marked_as_empty_does_not_vote)
     member_count = 3;
     restore(INDEX);
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
-    ck_assert(rlog_mark_empty(g.r, INDEX));
-    ck_assert_int_eq(disk_mark_empty(g.disk), ST_OK);
+    ck_assert(!rlog_set_history_id(g.r, (struct history_id){.founding = 7}, true));
+    diskrig_close(&g, true);
+    ck_assert_int_eq(diskrig_open(&g), ST_OK);
     ck_assert(!votes_for_restored_peer());
     ck_assert(!votes_for_restored_peer()); /* The mark has survived the restart. */
 }

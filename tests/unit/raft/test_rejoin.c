@@ -511,23 +511,6 @@ START_TEST(restarts_and_link_failures_cause_no_election)
 }
 END_TEST
 
-static bool
-reinitialized_node_waits(void)
-{
-    struct lone l;
-    lone_start(&l);
-    (void)rlog_mark_empty(l.n->r, 0);
-    bool ok = !votes_for(&l, 5, 9, 3);
-    lone_end(&l);
-    return ok;
-}
-
-START_TEST(a_newly_initialized_node_does_not_vote_in_an_existing_cluster)
-{
-    scenario_check(reinitialized_node_waits, BROKEN_GATE_NEW);
-}
-END_TEST
-
 START_TEST(a_connected_peer_keeps_its_slot_until_the_log_lists_it)
 {
     struct lone l;
@@ -548,7 +531,6 @@ suite_rejoin(void)
     tcase_set_timeout(t, 120);
     tcase_add_test(t, an_empty_log_is_accepted_but_a_rejoining_node_needs_a_term);
     tcase_add_test(t, a_rejoining_node_keeps_its_term);
-    tcase_add_test(t, a_newly_initialized_node_does_not_vote_in_an_existing_cluster);
     tcase_add_test(t, a_connected_peer_keeps_its_slot_until_the_log_lists_it);
     tcase_add_test(t, a_rejoining_node_never_votes_before_it_has_caught_up);
     tcase_add_test(t, rejoining_ends_at_a_synced_commit_of_the_leaders_own_term);
