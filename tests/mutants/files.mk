@@ -15,8 +15,9 @@ MUTANTS = \
 	tests/mutants/raft/rlog_disk_health.c \
 	tests/mutants/raft/rlog_submit.c
 REPLICA_MUTANTS = tests/mutants/src/replica/replica.c
-CLEANFILES += $(MUTANTS) $(REPLICA_MUTANTS)
+HISTORY_MUTANTS = tests/mutants/src/replica/history.c
+CLEANFILES += $(MUTANTS) $(REPLICA_MUTANTS) $(HISTORY_MUTANTS)
 
-$(MUTANTS) $(REPLICA_MUTANTS): tests/mutants/%.c: %.c tests/mutants/edits tests/mutants/edit
+$(MUTANTS) $(REPLICA_MUTANTS) $(HISTORY_MUTANTS): tests/mutants/%.c: %.c tests/mutants/edits tests/mutants/edit
 	@$(MKDIR_P) $(@D)
 	$(AM_V_GEN)$(srcdir)/tests/mutants/edit $(srcdir)/tests/mutants/edits $< $*.c >$@.new && mv $@.new $@

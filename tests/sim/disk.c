@@ -107,6 +107,18 @@ write_term(void *ctx, uint64_t term, uint64_t vote)
     return ST_OK;
 }
 
+/* The nodes exchange no hellos and all propose the same id. histories.c tests the other cases. */
+static enum status
+write_history(void *ctx, struct history_id id, bool must_rejoin)
+{
+    struct sim_disk *d = ctx;
+    struct sim_node *n = &d->sim->nodes[d->node];
+    (void)must_rejoin;
+    n->paused_until_us = max_u64(n->paused_until_us, sim_disk_blocked_until_us(d, 2));
+    d->history = id;
+    return ST_OK;
+}
+
 static uint64_t
 append(void *ctx, const struct rlog_entry *entries, uint32_t count)
 {
@@ -210,6 +222,7 @@ found_done(void *ctx)
 
 static const struct rlog_disk_ops OPS = {
     .write_term = write_term,
+    .write_history = write_history,
     .append = append,
     .sync = request_sync,
     .read = read_entry,
@@ -374,6 +387,7 @@ sim_disk_open(struct sim_disk *d)
     memset(f, 0, sizeof *f);
     f->term = d->term;
     f->vote = d->vote;
+    f->history = d->history;
     if (d->snapshot_count > 0)
         f->snapshot = d->snapshots[0].meta;
     f->first_index = d->view_first;
@@ -440,6 +454,7 @@ sim_disk_wipe(struct sim_disk *d, bool is_new)
     d->lost_from = UINT64_MAX;
     sim_disk_discard(d, 1);
     if (is_new) {
+        d->history = (struct history_id){0};
         d->vote = d->late_vote = 0;
         d->term = d->late_term = 1;
     }
@@ -449,6 +464,7 @@ void
 sim_disk_forget_term(struct sim_disk *d)
 {
     d->term = d->late_term = d->vote = d->late_vote = 0;
+    d->history = (struct history_id){0};
 }
 
 void

@@ -21,6 +21,7 @@ struct sim_disk {
     uint32_t node;
     struct rlog_disk rlog_disk;
     uint64_t term, vote; /* The durable term and vote. */
+    struct history_id history;
     /* With BROKEN_VOTE, the term and vote that are not durable yet. */
     uint64_t late_term, late_vote;
     struct sim_record *records; /* The append-only record stream. */

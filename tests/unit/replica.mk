@@ -18,3 +18,12 @@ tests_unit_test_replica_SOURCES = \
 	tests/unit/raft/memdisk.c \
 	tests/unit/raft/memdisk.h
 tests_unit_test_replica_LDADD = $(REPLICA_LIBS) $(UNIT_LIBS)
+
+# The simulation of two histories.
+check_PROGRAMS += tests/unit/test-histories
+tests_unit_test_histories_SOURCES = \
+	tests/sim/histories.c \
+	tests/unit/raft/memdisk.c tests/unit/raft/memdisk.h \
+	tests/mutants/broken.c tests/mutants/broken.h
+nodist_tests_unit_test_histories_SOURCES = $(HISTORY_MUTANTS)
+tests_unit_test_histories_LDADD = $(REPLICA_LIBS) $(UNIT_LIBS)

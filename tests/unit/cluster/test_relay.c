@@ -212,7 +212,7 @@ END_TEST
 START_TEST(a_link_that_either_end_has_closed_carries_nothing_until_it_is_replaced)
 {
     cut();
-    relay_close(&nodes[1 + _i].relay, 2 - _i);
+    relay_close(&nodes[1 + _i].relay, _i == 0 ? 2 : 1);
     send_frame(1, 2);
     expect(2, "");
     run((uint64_t)RELAY_TIMEOUT_TICKS * RELAY_TICK_MS + SWITCH_MS);
