@@ -202,6 +202,8 @@ on_hello(void *ctx, const struct frame_hello *hello, const char *from)
         note_other_history(c, hello, from == NULL);
         return FRAME_REFUSE_HISTORY;
     }
+    if (((hello->features ^ c->own.features) & CLUSTER_FEATURE_SPLIT) != 0)
+        return FRAME_REFUSE_SPLIT;
     struct peer *p = find_peer(c, hello->node);
     if (p == NULL)
         p = add_provisional_peer(c, hello);
@@ -474,12 +476,24 @@ cluster_peer(const struct cluster *c, uint64_t peer, struct cluster_peer_info *r
     return ST_OK;
 }
 
+/* Closes all links to and from a peer, so that it gets this node's new hello. */
+static void
+close_links(struct cluster *c, struct peer *p, const char *cause)
+{
+    peer_greet_again(p, cause);
+    inbound_drop(&c->inbound, peer_info(p)->id);
+    relay_close(&c->relay, peer_info(p)->id);
+}
+
 void
 cluster_announce(struct cluster *c, uint64_t features, uint64_t last_index)
 {
+    bool has_split = ((features ^ c->own.features) & CLUSTER_FEATURE_SPLIT) != 0;
     c->own.features = features;
     c->own.last_index = last_index;
     frame_hello_update(c->hello.data, &c->own);
+    for (uint32_t i = 0; i < c->peer_count && has_split; i++)
+        close_links(c, c->peers[i], "this node is split");
 }
 
 void
@@ -492,19 +506,16 @@ cluster_set_members_index(struct cluster *c, uint64_t index)
 void
 cluster_set_history(struct cluster *c, struct history_id history)
 {
+    const char *cause = "this node has stored its history id";
     c->own.history = history;
     frame_hello_update(c->hello.data, &c->own);
     for (uint32_t i = 0; i < c->peer_count; i++) {
         const struct cluster_peer_info *info = peer_info(c->peers[i]);
-        bool is_same =
-            history_id_is_set(info->history) && !history_id_conflicts(history, info->history);
-        /* A dial in progress may reach another process than the one that has announced the id. */
-        if (!is_same || !info->is_connected)
-            peer_greet_again(c->peers[i], "this node has stored its history id");
-        if (!is_same) {
-            inbound_drop(&c->inbound, info->id);
-            relay_close(&c->relay, info->id);
-        }
+        if (!history_id_is_set(info->history) || history_id_conflicts(history, info->history))
+            close_links(c, c->peers[i], cause);
+        else if (!info->is_connected)
+            /* A dial in progress may reach another process than the one that has announced the id. */
+            peer_greet_again(c->peers[i], cause);
     }
 }
 

@@ -43,6 +43,9 @@ struct cluster;
  * link. */
 /* Set if the node was created to join a cluster and has no data yet. */
 #define CLUSTER_FEATURE_EMPTY                   1u
+/* Set if the node knows that its history is the wrong one. It has links only to other such nodes, so
+ * that it helps nobody to serve clients. */
+#define CLUSTER_FEATURE_SPLIT                   2u
 /* Encodes, as feature bits, the highest version of the log and snapshot format that the
  * node supports. */
 #define CLUSTER_FEATURE_FORMAT_VERSION(version) ((uint64_t)(version) << 8)
@@ -147,7 +150,8 @@ void cluster_close(struct cluster *c, void (*closed_cb)(void *ctx), void *ctx);
  * must be able to send the newer configuration. This node dials the provisional peer,
  * and keeps it until this node's configuration is as new as the peer's. */
 void cluster_set_members(struct cluster *c, const struct rlog_members *members);
-/* Sets the feature bits and the last log index that this node announces on new connections. */
+/* Sets the feature bits and the last log index that this node announces on new connections. A change of
+ * CLUSTER_FEATURE_SPLIT closes all links. */
 void cluster_announce(struct cluster *c, uint64_t features, uint64_t last_index);
 /* Announces the history id of a node that had none. Closes every link, direct or relayed, whose peer
  * has not announced that id. */

@@ -142,7 +142,7 @@ frame_hello_read(struct slice body, struct frame_hello *ret_hello)
 enum frame_refusal
 frame_refusal_read(struct slice body)
 {
-    if (body.size != 1 || body.data[0] < FRAME_REFUSE_VERSION || body.data[0] > FRAME_REFUSE_COPY)
+    if (body.size != 1 || body.data[0] < FRAME_REFUSE_VERSION || body.data[0] > FRAME_REFUSE_SPLIT)
         return FRAME_REFUSE_HELLO;
     return (enum frame_refusal)body.data[0];
 }
@@ -171,7 +171,9 @@ frame_refusal_name(enum frame_refusal refusal)
     case FRAME_REFUSE_HISTORY:
         return "the nodes have different histories: run 'holdfastctl problems'";
     case FRAME_REFUSE_COPY:
-        return "it is a copy: another process with its node id answers at the member's address";
+        return "another process with the same node id is still connected";
+    case FRAME_REFUSE_SPLIT:
+        return "one of the two nodes is split: run 'holdfastctl problems' on both";
     case FRAME_REFUSE_BACKUP_ID:
         return "restored from another backup or from none: keep the nodes whose data you need, "
                "replace the others (docs/operations/backup.md)";

@@ -18,6 +18,7 @@
  *   0      4    "HFcl"
  *   4      4    protocol version
  *   8      8    feature bits: 0: the node was created to join and has no data yet
+ *               1: the node is split
  *               8 to 15: the highest supported format version
  *               32 to 63: the backup id, or 0 if the node was not restored
  *   16     16   cluster id
@@ -74,6 +75,7 @@ enum frame_refusal {
     FRAME_REFUSE_BACKUP_ID = 8, /* The sender was not restored from the same backup. */
     FRAME_REFUSE_HISTORY = 9,   /* The sender has another history id. */
     FRAME_REFUSE_COPY = 10,     /* Another process answers at the address of the sender's node. */
+    FRAME_REFUSE_SPLIT = 11,    /* Only one of the two nodes is split. */
 };
 
 struct frame_header {

@@ -95,6 +95,9 @@ no_leader(struct problem_text *s, const struct problem_subject *of)
     if (is_split(c) || c->other_history_count > 0) {
         bytes_put_text(&s->cause, "It has a different history than other nodes.");
         bytes_put_text(&s->next, "Follow TWO HISTORIES in holdfast-cluster(7).");
+        if (is_split(c))
+            bytes_put_text(&s->next, " To keep this node's history, restart the node after the "
+                                     "nodes of the other one have stopped.");
         return;
     }
     if (c->is_removed) {

@@ -128,15 +128,15 @@ struct queue_sample {
 
 /* What a node that started without data is waiting for. */
 enum node_wait {
-    NODE_WAIT_NONE,     /* The node has all data. */
-    NODE_WAIT_DATA,     /* It is fetching the log or segments. */
-    NODE_WAIT_ANSWER,   /* A member has not answered. */
-    NODE_WAIT_MISMATCH, /* A member has a different initial-cluster. */
-    NODE_WAIT_UNLISTED, /* The node is not in its own initial-cluster. */
-    NODE_WAIT_QUORUM,   /* The voters that have data are not a quorum. */
-    NODE_WAIT_FOUNDING, /* It is about to create a new cluster. */
-    NODE_WAIT_RESTORE,  /* A member was restored from a backup, and the node was not. */
-    NODE_WAIT_MISSING,  /* No member has data, and the node's one-time admin key is gone. */
+    NODE_WAIT_NONE,      /* The node has all data. */
+    NODE_WAIT_DATA,      /* It is fetching the log or segments. */
+    NODE_WAIT_ANSWER,    /* A member has not answered. */
+    NODE_WAIT_MISMATCH,  /* A member has a different initial-cluster. */
+    NODE_WAIT_UNLISTED,  /* The node is not in its own initial-cluster. */
+    NODE_WAIT_QUORUM,    /* The voters that have data are not a quorum. */
+    NODE_WAIT_FOUNDING,  /* It is about to create a new cluster. */
+    NODE_WAIT_RESTORE,   /* A member was restored from a backup, and the node was not. */
+    NODE_WAIT_MISSING,   /* No member has data, and the node's one-time admin key is gone. */
     NODE_WAIT_HISTORIES, /* The members have different history ids. */
 };
 
@@ -189,6 +189,7 @@ enum health {
     HEALTH_LOSSES,  /* The number of recorded events that may have lost confirmed changes. */
     HEALTH_LOSS_MS, /* The wall-clock time of the newest of them. */
     HEALTH_LOSS_IS_QUARANTINE, /* 1 if it has quarantined a log, otherwise 0. */
+    HEALTH_COPY_OF, /* The member of which this node refuses a copy, or 0. */
     HEALTH_COUNT
 };
 

@@ -17,7 +17,7 @@ metrics_not_ready(const struct metrics *m)
     if (m->membership != NULL && strcmp(m->membership, "removed") == 0)
         return "this node was removed from the cluster";
     if (m->membership != NULL && strcmp(m->membership, "split") == 0)
-        return "the other nodes have a different log: see 'Lost disk' in holdfast-cluster(7)";
+        return "the other nodes have a different history: see TWO HISTORIES in holdfast-cluster(7)";
     if (log->is_recovering)
         return "this node is recovering and must catch up with a leader";
     if (log->leader == 0)

@@ -74,6 +74,7 @@ static const char *const HEALTH_NAMES[HEALTH_COUNT] = {
     [HEALTH_LOSSES] = "losses",
     [HEALTH_LOSS_MS] = "loss_ms",
     [HEALTH_LOSS_IS_QUARANTINE] = "loss_is_quarantine",
+    [HEALTH_COPY_OF] = "copy_of",
 };
 
 static uint64_t
@@ -136,6 +137,19 @@ collect_losses(struct node *n, uint64_t health[HEALTH_COUNT], struct loss_sample
     copy_printable(loss->reason, sizeof loss->reason, slice_from_text(l->reason));
 }
 
+/* Returns a copy of a member that this node refuses, or NULL. If the leader is that member, it learns
+ * of the copy only from the health of its peers. */
+static const struct cluster_stranger *
+find_copy(const struct node *n)
+{
+    const struct cluster_stranger *s;
+    const struct cluster_stranger *found = NULL;
+    for (uint32_t i = 0; (s = cluster_stranger(n->cluster, i)) != NULL; i++)
+        if (s->is_copy && (found == NULL || s->node == n->known_leader))
+            found = s;
+    return found;
+}
+
 static void
 collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
 {
@@ -179,6 +193,7 @@ collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
     health[HEALTH_QUOTA_TENANT] = report->tenant;
     health[HEALTH_QUOTA_OTHERS] = report->others;
     health[HEALTH_WAIT] = node_bootstrap_wait(n, &health[HEALTH_WAIT_PEER]);
+    health[HEALTH_COPY_OF] = find_copy(n) != NULL ? find_copy(n)->node : 0;
     health[HEALTH_DEFINITIONS_FAILED] = n->definitions.has_failed;
     health[HEALTH_FAILED_LOGINS] = n->diagnostics.failed_logins.series;
     health[HEALTH_FAILED_LOGIN_AGE_MS] =
@@ -201,6 +216,8 @@ diagnostics_write_health(struct node *n, struct bytes *out)
         json_put_u64(&w, HEALTH_NAMES[i], health[i]);
     json_put_string(&w, "loss_path", loss.path);
     json_put_string(&w, "loss_reason", loss.reason);
+    if (health[HEALTH_COPY_OF] != 0)
+        json_put_string(&w, "copy_address", find_copy(n)->address);
     json_object_end(&w);
 }
 
@@ -247,6 +264,7 @@ diagnostics_read_health(struct node *n, uint64_t peer, struct slice json)
     if (is_valid) {
         read_text(&o, "loss_path", reported->loss.path, sizeof reported->loss.path);
         read_text(&o, "loss_reason", reported->loss.reason, sizeof reported->loss.reason);
+        read_text(&o, "copy_address", reported->copy_address, sizeof reported->copy_address);
     }
     json_object_fini(&o);
 }
@@ -309,14 +327,14 @@ sample_peer(struct node *n,
 
 /* Adds the processes that this node refuses to a sample that has the members. */
 static void
-sample_strangers(const struct node *n, struct cluster_sample *c)
+sample_strangers(struct node *n, struct cluster_sample *c)
 {
     const struct cluster_stranger *s;
     for (uint32_t i = 0; (s = cluster_stranger(n->cluster, i)) != NULL; i++) {
         for (struct node_sample *f = c->nodes; f < c->nodes + c->node_count; f++) {
             if (f->id == s->node && s->is_copy)
                 (void)snprintf(f->copy_address, sizeof f->copy_address, "%.63s", s->address);
-            else if (f->id == s->node)
+            else if (f->id == s->node && strcmp(f->address, s->address) == 0)
                 f->has_other_history = true;
         }
         if (s->is_copy)
@@ -326,6 +344,11 @@ sample_strangers(const struct node *n, struct cluster_sample *c)
             (struct history_sample){.node = s->node, .id = s->history, .last_index = s->last_index};
         memcpy(h->address, s->address, sizeof h->address);
     }
+    for (const struct node_sample *peer = c->nodes; peer < c->nodes + c->node_count; peer++)
+        for (struct node_sample *f = c->nodes; f < c->nodes + c->node_count; f++)
+            if (peer->id != c->node && peer->health[HEALTH_COPY_OF] == f->id)
+                memcpy(f->copy_address, find_reported(&n->diagnostics, peer->id)->copy_address,
+                       sizeof f->copy_address);
 }
 
 static void

@@ -34,6 +34,7 @@ struct diagnostics {
         uint64_t at_ms;
         uint64_t health[HEALTH_COUNT];
         struct loss_sample loss;
+        char copy_address[64]; /* Belongs to HEALTH_COPY_OF. */
     } reported[LIMIT_PEERS];
     struct histogram syncs; /* The fsync histogram when sync_us was last computed. */
     uint64_t sync_us;

@@ -36,7 +36,7 @@ uint64_t
 node_features(const struct node *n)
 {
     return CLUSTER_FEATURE_FORMAT_VERSION(FORMAT_VERSION_CURRENT) |
-           CLUSTER_FEATURE_BACKUP_ID(n->backup_id) |
+           CLUSTER_FEATURE_BACKUP_ID(n->backup_id) | (n->is_split ? CLUSTER_FEATURE_SPLIT : 0) |
            (node_is_joining(n) ? CLUSTER_FEATURE_EMPTY : 0);
 }
 

@@ -115,7 +115,7 @@ struct node {
     uint64_t members_at_ms; /* When to check next whether this node was removed. */
     bool is_removed;        /* True if the peers reject this node as a non-member. */
     /* True if this node has served alone although its cluster has other voters, or if `cluster recover`
-     * has replaced its cluster. It then counts as removed. */
+     * has replaced its cluster. It then counts as removed, and has links only to other split nodes. */
     bool is_split;
     /* The numbers of the queues that the network threads have yet to be told about. */
     struct bytes changed_queues;

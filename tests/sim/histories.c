@@ -9,7 +9,7 @@
  *   one-log           Nodes with the same id apply the same entries.
  *   confirmed         A new leader has every queue that its history has confirmed.
  *   available         The chosen history serves and reaches all nodes, if it has a majority.
- *                     A first start without a change of volumes always does.
+ *                     A first start without a change of volumes must end with one.
  *
  * HISTORY_SEEDS sets the number of seeds, and HISTORY_TRACE prints the events of one seed. */
 #include "base/mem.h"
@@ -40,6 +40,7 @@ struct volume {
     struct memdisk disk;
     bool is_rejoining;
     bool is_crashed;
+    bool was_blank; /* True from a blank start until the node has caught up. */
     /* True if any node changed its volume while this one had seen an election, but had no id. It then
      * meets only nodes with an id, because the others may have forgotten that election. */
     bool is_stranded;
@@ -81,8 +82,8 @@ struct node {
     uint64_t cut_ms; /* The time of a scheduled power cut, or 0. */
     bool must_reopen;
     bool is_serving;
-    bool is_checked;                       /* True if `confirmed` was checked for this leadership. */
-    struct link links[NODES_MAX + 1];       /* Indexed by the peer. */
+    bool is_checked;                  /* True if `confirmed` was checked for this leadership. */
+    struct link links[NODES_MAX + 1]; /* Indexed by the peer. */
     struct history_id heard[NODES_MAX + 1]; /* The id in each peer's last hello. */
     /* The queue whose creation is not confirmed yet, or 0. */
     uint32_t queue;
@@ -106,7 +107,8 @@ struct world {
     char violation[160];
 };
 
-#define EACH_NODE(n, w) for (struct node *n = (w)->nodes + 1; n <= (w)->nodes + (w)->members.count; n++)
+#define EACH_NODE(n, w)                                                                            \
+    for (struct node *n = (w)->nodes + 1; n <= (w)->nodes + (w)->members.count; n++)
 
 static uint64_t
 below(struct world *w, uint64_t limit)
@@ -149,7 +151,7 @@ static void
 format_volume(struct world *w, struct volume *v, bool is_blank)
 {
     memdisk_fini(&v->disk);
-    *v = (struct volume){.is_rejoining = is_blank};
+    *v = (struct volume){.is_rejoining = is_blank, .was_blank = is_blank};
     memdisk_init(&v->disk, &w->members);
     if (is_blank) {
         memdisk_wipe(&v->disk);
@@ -297,7 +299,7 @@ tempt_fate(struct node *n)
         return;
     bool is_total = below(w, 2) == 0;
     uint64_t at_ms = w->now_ms + 1 + below(w, below(w, 2) == 0 ? 8 : 40);
-    EACH_NODE(other, w)
+    EACH_NODE (other, w)
         if (other == n || is_total)
             other->cut_ms = at_ms;
 }
@@ -317,7 +319,7 @@ history_cb(void *ctx, bool must_reopen)
     if (other_volume(n)->disk.history.founding == id.founding ||
         has_entry(other_volume(n), id.founding))
         format_volume(w, other_volume(n), below(w, 2) == 0);
-    EACH_NODE(peer, w) {
+    EACH_NODE (peer, w) {
         bool is_same = n->heard[peer->id].founding == id.founding;
         if (peer == n || mutant_breaks(BROKEN_HISTORY_LINKS))
             continue;
@@ -393,7 +395,7 @@ note_recovery(struct volume *v)
 {
     if (v->disk.recoveries_done > 0) {
         v->is_crashed = false;
-        v->is_rejoining = false;
+        v->is_rejoining = v->was_blank = false;
     }
     v->disk.recoveries_done = 0;
 }
@@ -418,7 +420,7 @@ stop(struct node *n, bool is_power_cut, uint64_t down_ms)
     (is_power_cut ? memdisk_crash : memdisk_kill)(&v->disk);
     if (is_power_cut && w->now_ms < v->id_synced_ms)
         v->disk.history = (struct history_id){0};
-    EACH_NODE(peer, w) {
+    EACH_NODE (peer, w) {
         close_link(w, &n->links[peer->id]);
         close_link(w, &peer->links[n->id]);
         n->links[peer->id].is_reported_up = false;
@@ -510,7 +512,7 @@ static void
 step(struct world *w)
 {
     w->now_ms++;
-    EACH_NODE(n, w) {
+    EACH_NODE (n, w) {
         if (n->cut_ms == w->now_ms)
             stop(n, true, 1 + below(w, 150));
         if (n->must_reopen)
@@ -519,7 +521,7 @@ step(struct world *w)
             start(n);
         if (n->replica != NULL)
             iterate(n);
-        EACH_NODE(peer, w) {
+        EACH_NODE (peer, w) {
             if (peer == n || n->replica == NULL)
                 continue;
             step_link(n, peer);
@@ -535,7 +537,7 @@ static void
 swap_volume(struct node *n)
 {
     stop(n, below(n->world, 2) == 0, 1 + below(n->world, 100));
-    EACH_NODE(peer, n->world)
+    EACH_NODE (peer, n->world)
         peer->volume->is_stranded |= peer->volume->disk.term > 1;
     n->volume = other_volume(n);
 }
@@ -550,7 +552,7 @@ inject(struct world *w)
         stop(n, true, 1 + below(w, 300));
     if (kind >= 5)
         swap_volume(n);
-    EACH_NODE(peer, w) {
+    EACH_NODE (peer, w) {
         if (kind == 1 || kind == 2)
             peer->links[n->id].stalled_until_ms = until_ms;
         if (kind == 2 || kind == 3)
@@ -569,7 +571,7 @@ choose_history(struct world *w)
     for (uint32_t i = 1; i <= w->queue_count; i++)
         if (w->queues[i].founding != 0)
             founding = w->queues[i].founding;
-    EACH_NODE(n, w) {
+    EACH_NODE (n, w) {
         if (n->volume->disk.history.founding != founding) {
             swap_volume(n);
             if (n->volume->disk.history.founding != founding &&
@@ -585,7 +587,7 @@ static bool
 is_complete(struct world *w)
 {
     uint32_t leaders = 0;
-    EACH_NODE(n, w) {
+    EACH_NODE (n, w) {
         if (n->replica == NULL || status_of(n).is_recovering ||
             !replica_accepts_clients(n->replica))
             return false;
@@ -594,18 +596,31 @@ is_complete(struct world *w)
     return leaders == 1;
 }
 
+/* Returns true if a first start has met the limit that docs/internals/raft.md describes. */
+static bool
+needs_recovery(struct world *w)
+{
+    uint32_t voters = 0;
+    bool has_late_node = false;
+    EACH_NODE (n, w) {
+        voters += !n->volume->is_rejoining;
+        has_late_node |= n->volume->was_blank && history_id_is_set(n->volume->disk.history);
+    }
+    return !w->swaps_volumes && has_late_node && voters <= w->members.count / 2;
+}
+
 static void
 repair(struct world *w)
 {
     w->is_repaired = true;
-    EACH_NODE(n, w)
+    EACH_NODE (n, w)
         n->cut_ms = 0;
     if (w->swaps_volumes && !choose_history(w))
         return;
     uint64_t end_ms = w->now_ms + REPAIR_MS;
     while (!is_complete(w) && w->now_ms < end_ms && w->violation[0] == '\0')
         step(w);
-    if (!is_complete(w))
+    if (!is_complete(w) && !needs_recovery(w))
         violate(w, "available: the cluster is not complete");
 }
 
@@ -615,7 +630,7 @@ simulate(struct world *w, uint64_t seed, bool is_traced)
     *w = (struct world){.random = seed * 977, .now_ms = 1000, .is_traced = is_traced};
     w->members.count = seed % 3 == 0 ? 5 : 3;
     w->swaps_volumes = seed % 4 != 0;
-    EACH_NODE(n, w) {
+    EACH_NODE (n, w) {
         *n = (struct node){.world = w, .id = (uint64_t)(n - w->nodes), .volume = n->volumes};
         struct rlog_member *m = &w->members.members[n->id - 1];
         *m = (struct rlog_member){.id = n->id, .is_voter = true};
@@ -623,7 +638,7 @@ simulate(struct world *w, uint64_t seed, bool is_traced)
     }
     for (int i = 0; i < 2; i++) {
         bool is_blank = below(w, 2) == 0;
-        EACH_NODE(n, w)
+        EACH_NODE (n, w)
             format_volume(w, &n->volumes[i], is_blank);
     }
     uint64_t end_ms = w->now_ms + (w->swaps_volumes ? FAULTS_MS : FAULTS_MS / 4);
@@ -633,7 +648,7 @@ simulate(struct world *w, uint64_t seed, bool is_traced)
         step(w);
     }
     repair(w);
-    EACH_NODE(n, w) {
+    EACH_NODE (n, w) {
         stop(n, false, 0);
         memdisk_fini(&n->volumes[0].disk);
         memdisk_fini(&n->volumes[1].disk);

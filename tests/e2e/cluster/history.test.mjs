@@ -131,6 +131,24 @@ test("the nodes that `cluster recover` has replaced stop serving, allow a backup
   }
 });
 
+test("split nodes help no other node to serve, and serve again after a restart", async (t) => {
+  const [recovered, ...old] = await stoppedCluster(t);
+  assert.equal(run("cluster", "recover", "--config", config(recovered), "--yes").status, 0);
+  for (const node of [recovered, ...old]) start(node);
+  await until(() => old.every((node) => status(node).member === "split"));
+  await stop(recovered);
+  rmSync(data(recovered), { recursive: true });
+  start(recovered);
+  await until(() => recovered.log.includes("one of the two nodes is split"));
+  assert.equal(status(recovered).history, "none");
+  assert.match(problem(old[0], "no-leader").next, /restart the node/);
+  for (const node of old) {
+    await stop(node);
+    start(node);
+  }
+  await until(() => [recovered, ...old].every((node) => has(node, "real")));
+});
+
 test("a surviving node cannot join a restore that has the same token", async (t) => {
   const nodes = await stoppedCluster(t);
   const [survivor] = nodes;
@@ -152,7 +170,7 @@ test("a surviving node cannot join a restore that has the same token", async (t)
   assert.equal(status(survivor).ready, false);
 });
 
-test("a clone of a node is refused, and its address is reported", async (t) => {
+test("a clone of the leader is refused, and its address is reported", async (t) => {
   const nodes = await stoppedCluster(t);
   const clone = { dir: join(nodes[0].dir, "..", "clone") };
   t.after(() => stop(clone));
@@ -165,8 +183,8 @@ test("a clone of a node is refused, and its address is reported", async (t) => {
     `HOLDFAST_${key.toUpperCase().replaceAll("-", "_")}`,
     `127.0.0.2:${port}`,
   ]);
-  // Node 2 leads, so that the original of the clone does not reply to `problems`.
-  await until(() => status(nodes[1]).serving || (at(nodes[1], "cluster", "step-down", "--to", "2"), false));
+  // The leader replies to `problems`, but only the other nodes meet its own clone.
+  await until(() => status(nodes[0]).serving || (at(nodes[0], "cluster", "step-down", "--to", "1"), false));
   const downs = nodes[1].log.split("event=peer.down").length;
   start(clone, {
     ...Object.fromEntries(moved),

@@ -315,13 +315,13 @@ test("a reinitialized first node stops serving when a later member contacts it",
   await until(() => publisher.closeCode !== undefined);
   await until(() => children[1].text.includes("event=cluster.split peer=9"));
   await until(async () => !(await fetch(new URL("/readyz", first.metrics))).ok);
-  assert.match(await (await fetch(new URL("/readyz", first.metrics))).text(), /different log.*Lost disk/);
+  assert.match(await (await fetch(new URL("/readyz", first.metrics))).text(), /different history.*TWO HISTORIES/);
   const { member, ready } = c.ctl(1, "cluster", "status");
   assert.deepEqual([member, ready], ["split", false]);
   await until(() => JSON.stringify(run("--socket", first.socket, "status").out).includes('"role":"split"'));
   for (const line of ["queue create lost", "cluster remove 1 --yes", "backup expect 1d", "backup record 1s"])
-    assert.throws(() => c.ctl(1, ...line.split(" ")), /different log/);
-  assert.match(JSON.stringify(run("--socket", first.socket, "problems").out), /no-leader.*Lost disk/);
+    assert.throws(() => c.ctl(1, ...line.split(" ")), /different history/);
+  assert.match(JSON.stringify(run("--socket", first.socket, "problems").out), /no-leader.*TWO HISTORIES/);
   c.ctl(1, "backup", join(c.dir, "salvaged"));
   children[1].kill("SIGTERM");
   await until(() => children[1].exitCode === 0);
@@ -507,7 +507,7 @@ test("a change without a quorum times out, and the surviving node can be recover
   assert.ok(got.has("kept 0") && got.has("kept 19"));
   // The other nodes' data now belongs to a different cluster, so they are rejected.
   const back = runNode(nodeOf(one).dir);
-  await until(() => /not a member of this cluster/.test(back.text)).finally(() => back.kill("SIGKILL"));
+  await until(() => /event=cluster.split/.test(back.text)).finally(() => back.kill("SIGKILL"));
   assert.deepEqual(
     at(leader, "cluster", "members").out.members.map((m) => m.id),
     [leader],

@@ -132,24 +132,37 @@ raw_hello(unsigned id)
     return hello;
 }
 
-void
-raw_put_hello(struct bytes *out, unsigned id)
+static void
+put_hello(struct bytes *out, unsigned id, uint64_t process)
 {
     struct bytes body = {0};
     struct frame_hello hello = raw_hello(id);
+    hello.process = process;
     frame_hello_put(&body, &hello);
     raw_put_frame(out, FRAME_HELLO, slice_of(body.data, body.size));
     bytes_fini(&body);
 }
 
+void
+raw_put_hello(struct bytes *out, unsigned id)
+{
+    put_hello(out, id, 0);
+}
+
 bool
 raw_greet(struct raw *raw, unsigned id)
+{
+    return raw_greet_as(raw, id, 0);
+}
+
+bool
+raw_greet_as(struct raw *raw, unsigned id, uint64_t process)
 {
     struct bytes out = {0};
     uint8_t kind = 0;
     uint8_t body[4096];
     uint32_t size;
-    raw_put_hello(&out, id);
+    put_hello(&out, id, process);
     raw_send(raw, slice_of(out.data, out.size));
     bytes_fini(&out);
     return raw_read(raw, &kind, body, &size) && kind == FRAME_HELLO;

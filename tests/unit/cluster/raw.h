@@ -42,6 +42,8 @@ struct frame_hello raw_hello(unsigned id);
 
 /* Sends the hello of node id and returns true if the reply is a hello. */
 bool raw_greet(struct raw *raw, unsigned id);
+/* Like raw_greet(), but with a process id. */
+bool raw_greet_as(struct raw *raw, unsigned id, uint64_t process);
 
 /* Appends a complete frame, with header and body, to out. */
 void raw_put_frame(struct bytes *out, uint8_t kind, struct slice body);

@@ -156,7 +156,7 @@ START_TEST(refusal_codes_are_stable)
 {
     for (uint8_t code = 0; code < 255; code++) {
         enum frame_refusal refusal = frame_refusal_read(slice_of(&code, 1));
-        ck_assert_int_eq(refusal, code >= 1 && code <= 10 ? code : 6);
+        ck_assert_int_eq(refusal, code >= 1 && code <= 11 ? code : 6);
         ck_assert_ptr_nonnull(frame_refusal_name(refusal));
     }
     ck_assert_int_eq(frame_refusal_read(slice_of("", 0)), FRAME_REFUSE_HELLO);

@@ -467,6 +467,15 @@ end_link(struct raw *raw)
     raw_close(raw);
 }
 
+/* Connects to node 1 as the running process of node 2. */
+static bool
+impersonate(struct raw *raw)
+{
+    struct cluster_peer_info info;
+    ck_assert_int_eq(cluster_peer(rig.nodes[1].cluster, 2, &info), ST_OK);
+    return raw_connect(raw, &rig, 1, 2) && raw_greet_as(raw, 2, info.process);
+}
+
 /* Node 2 has a wrong address for node 1, so that a raw client can replace its link. */
 START_TEST(the_end_of_an_inbound_link_does_not_change_whether_a_peer_is_silent)
 {
@@ -479,13 +488,13 @@ START_TEST(the_end_of_an_inbound_link_does_not_change_whether_a_peer_is_silent)
     ck_assert(rig_run(&rig, 2000, is_dialled, NULL));
     ck_assert(!is_silent(NULL));
 
-    ck_assert(raw_connect(&raw, &rig, 1, 2) && raw_greet(&raw, 2));
+    ck_assert(impersonate(&raw));
     ck_assert(rig_run(&rig, 4000, is_silent, NULL));
     end_link(&raw);
     /* This waits only if the process was suspended, which restarts the period of silence. */
     ck_assert_msg(rig_run(&rig, 2000, is_silent, NULL), "a hung peer counts as reachable");
 
-    ck_assert(raw_connect(&raw, &rig, 1, 2) && raw_greet(&raw, 2));
+    ck_assert(impersonate(&raw));
     ck_assert(!is_silent(NULL));
     end_link(&raw);
     ck_assert_msg(!is_silent(NULL), "a peer that was just heard counts as silent");
