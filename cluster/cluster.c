@@ -26,11 +26,11 @@
 static_assert(CLUSTER_FRAME_USER == FRAME_USER_FIRST, "kinds differ");
 static_assert(RLOG_MEMBERS_MAX <= LIMIT_PEERS, "more members than peers");
 
-/* A stranger is forgotten after this time. A running one dials about once per second. */
-#define STRANGER_MS 5000
+/* A refused process is forgotten after this time. A running one dials about once per second. */
+#define SIGHTING_MS 5000
 
 struct sighting {
-    struct cluster_stranger stranger;
+    struct cluster_refused refused;
     uint64_t first_ms;
     uint64_t until_ms;
     bool is_certain;
@@ -78,19 +78,19 @@ has_voter(const struct rlog_members *members, uint64_t id)
     return member != NULL && member->is_voter;
 }
 
-/* --- Strangers --- */
+/* --- Refused processes --- */
 
 static struct sighting *
 find_sighting(struct cluster *c, uint64_t node, bool is_copy)
 {
     for (struct sighting *s = c->sightings; s < c->sightings + LIMIT_PEERS; s++)
-        if (s->stranger.node == node && s->stranger.is_copy == is_copy &&
+        if (s->refused.node == node && s->refused.is_copy == is_copy &&
             uv_now(c->loop) < s->until_ms)
             return s;
     return NULL;
 }
 
-/* Returns the updated sighting of a stranger. A new one replaces the oldest. */
+/* Returns the updated sighting of a refused process. A new one replaces the oldest. */
 static struct sighting *
 record_sighting(struct cluster *c, const struct frame_hello *hello, const char *copy_address)
 {
@@ -104,13 +104,13 @@ record_sighting(struct cluster *c, const struct frame_hello *hello, const char *
                 s = &c->sightings[i];
         *s = (struct sighting){.first_ms = now_ms};
     }
-    s->until_ms = now_ms + STRANGER_MS;
-    s->stranger = (struct cluster_stranger){.node = hello->node,
-                                            .is_copy = is_copy,
-                                            .history = hello->history,
-                                            .last_index = hello->last_index,
-                                            .members_index = hello->members_index};
-    (void)snprintf(s->stranger.address, sizeof s->stranger.address, "%s",
+    s->until_ms = now_ms + SIGHTING_MS;
+    s->refused = (struct cluster_refused){.node = hello->node,
+                                          .is_copy = is_copy,
+                                          .history = hello->history,
+                                          .last_index = hello->last_index,
+                                          .members_index = hello->members_index};
+    (void)snprintf(s->refused.address, sizeof s->refused.address, "%s",
                    is_copy ? copy_address : hello->cluster_address);
     return s;
 }
@@ -119,7 +119,7 @@ static void
 note_other_history(struct cluster *c, const struct frame_hello *hello, bool is_dialled)
 {
     struct sighting *s = record_sighting(c, hello, NULL);
-    struct cluster_stranger stranger = s->stranger;
+    struct cluster_refused refused = s->refused;
     if (!s->is_certain)
         log_event(LOG_ERROR, "cluster.other_history",
                   "peer=%" PRIu64 " address=%s peer_history=%s peer_last_index=%" PRIu64
@@ -130,7 +130,7 @@ note_other_history(struct cluster *c, const struct frame_hello *hello, bool is_d
                   log_quote("the nodes exchange no data; run 'holdfastctl problems'"));
     s->is_certain = true;
     if (c->callbacks.other_history_cb != NULL)
-        c->callbacks.other_history_cb(c->callbacks.ctx, &stranger, is_dialled);
+        c->callbacks.other_history_cb(c->callbacks.ctx, &refused, is_dialled);
 }
 
 /* The link to a machine that has lost power stays up for some seconds, so its next process can look
@@ -146,12 +146,12 @@ note_copy(struct cluster *c, const struct frame_hello *hello, const char *from)
               hello->node, from, log_quote("the copy is refused; stop it"));
 }
 
-const struct cluster_stranger *
-cluster_stranger(const struct cluster *c, uint32_t index)
+const struct cluster_refused *
+cluster_refused(const struct cluster *c, uint32_t index)
 {
     for (const struct sighting *s = c->sightings; s < c->sightings + LIMIT_PEERS; s++)
         if (s->is_certain && uv_now(c->loop) < s->until_ms && index-- == 0)
-            return &s->stranger;
+            return &s->refused;
     return NULL;
 }
 

@@ -77,7 +77,7 @@ struct cluster_peer_info {
 };
 
 /* A process that this node refuses, although it has a certificate and the token of the cluster. */
-struct cluster_stranger {
+struct cluster_refused {
     uint64_t node;
     /* True if it has the node id and history of a member, but another process answers at that
      * member's address. False if it has another history. */
@@ -99,7 +99,7 @@ struct cluster_callbacks {
     void (*hello_cb)(void *ctx, uint64_t peer);
     /* Reports each hello that was refused for its history id. is_dialled is true if it came from the
      * address at which this node dials that peer. This callback may be NULL. */
-    void (*other_history_cb)(void *ctx, const struct cluster_stranger *stranger, bool is_dialled);
+    void (*other_history_cb)(void *ctx, const struct cluster_refused *refused, bool is_dialled);
     /* Reports that frames can now be sent to the peer. */
     void (*up_cb)(void *ctx, uint64_t peer);
     /* Reports that the connection to a peer was lost. Each up_cb is followed by one
@@ -186,9 +186,9 @@ struct pulse *cluster_pulse(struct cluster *c);
  * is no such peer. */
 enum status
 cluster_peer(const struct cluster *c, uint64_t peer, struct cluster_peer_info *ret_info) MUST_USE;
-/* Returns a stranger that has connected in the last few seconds, or NULL if there are at most `index`
+/* Returns a refused process that has connected in the last few seconds, or NULL if there are at most `index`
  * of them. The result is valid until the event loop continues. */
-const struct cluster_stranger *cluster_stranger(const struct cluster *c, uint32_t index);
+const struct cluster_refused *cluster_refused(const struct cluster *c, uint32_t index);
 /* Returns the expiry time of this node's certificate, in seconds since 1970. */
 int64_t cluster_certificate_expires_s(const struct cluster *c);
 

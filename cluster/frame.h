@@ -24,7 +24,7 @@
  *   16     16   cluster id
  *   32     8    node id
  *   40     8    index of the node's committed configuration
- *   48     16   history id (raft/history_id.h), or zeros
+ *   48     16   history id (base/history_id.h), or zeros
  *   64     8    index of the node's last log entry
  *   72     8    process id, which is chosen at random at each start
  *   80     2    n: length of the cluster listener's address, at most 127
@@ -38,7 +38,7 @@
 #define HF_CLUSTER_FRAME_H
 
 #include "base/bytes.h"
-#include "raft/history_id.h"
+#include "base/history_id.h"
 
 #define FRAME_HEADER_BYTES    12
 /* The maximum body size until both hellos have been exchanged. */

@@ -5,7 +5,6 @@ raft_librlog_a_SOURCES = \
 	raft/change.c raft/change.h \
 	raft/entries.c raft/entries.h \
 	raft/heap.c \
-	raft/history_id.h \
 	raft/internal.h \
 	raft/members.c raft/members.h \
 	raft/rlog.c raft/rlog.h \

@@ -19,7 +19,7 @@
 #define HF_RAFT_RLOG_H
 
 #include "base/blob.h"
-#include "raft/history_id.h"
+#include "base/history_id.h"
 
 struct rlog;
 struct rlog_disk; /* Defined in raft/rlog_disk.h. */

@@ -14,6 +14,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/histogram.c src/base/histogram.h \
 	src/base/io_watch.c src/base/io_watch.h \
 	src/base/limits.h \
+	src/base/history_id.h \
 	src/base/link_fault.h \
 	src/base/log.c src/base/log.h \
 	src/base/log_fields.c src/base/log_fields.h \

@@ -3,10 +3,10 @@
 #ifndef HF_DIAGNOSTICS_SAMPLE_H
 #define HF_DIAGNOSTICS_SAMPLE_H
 
+#include "base/history_id.h"
 #include "base/link_fault.h"
 #include "broker/broker.h"
 #include "broker/core/failures.h"
-#include "raft/history_id.h"
 
 /* A queue counts as full from this percentage of a limit. */
 #define SAMPLE_FULL_PERCENT 98
@@ -189,7 +189,7 @@ enum health {
     HEALTH_LOSSES,  /* The number of recorded events that may have lost confirmed changes. */
     HEALTH_LOSS_MS, /* The wall-clock time of the newest of them. */
     HEALTH_LOSS_IS_QUARANTINE, /* 1 if it has quarantined a log, otherwise 0. */
-    HEALTH_COPY_OF, /* The member of which this node refuses a copy, or 0. */
+    HEALTH_COPY_OF,            /* The member of which this node refuses a copy, or 0. */
     HEALTH_COUNT
 };
 

@@ -139,12 +139,12 @@ collect_losses(struct node *n, uint64_t health[HEALTH_COUNT], struct loss_sample
 
 /* Returns a copy of a member that this node refuses, or NULL. If the leader is that member, it learns
  * of the copy only from the health of its peers. */
-static const struct cluster_stranger *
+static const struct cluster_refused *
 find_copy(const struct node *n)
 {
-    const struct cluster_stranger *s;
-    const struct cluster_stranger *found = NULL;
-    for (uint32_t i = 0; (s = cluster_stranger(n->cluster, i)) != NULL; i++)
+    const struct cluster_refused *s;
+    const struct cluster_refused *found = NULL;
+    for (uint32_t i = 0; (s = cluster_refused(n->cluster, i)) != NULL; i++)
         if (s->is_copy && (found == NULL || s->node == n->known_leader))
             found = s;
     return found;
@@ -327,10 +327,10 @@ sample_peer(struct node *n,
 
 /* Adds the processes that this node refuses to a sample that has the members. */
 static void
-sample_strangers(struct node *n, struct cluster_sample *c)
+sample_refused(struct node *n, struct cluster_sample *c)
 {
-    const struct cluster_stranger *s;
-    for (uint32_t i = 0; (s = cluster_stranger(n->cluster, i)) != NULL; i++) {
+    const struct cluster_refused *s;
+    for (uint32_t i = 0; (s = cluster_refused(n->cluster, i)) != NULL; i++) {
         for (struct node_sample *f = c->nodes; f < c->nodes + c->node_count; f++) {
             if (f->id == s->node && s->is_copy)
                 (void)snprintf(f->copy_address, sizeof f->copy_address, "%.63s", s->address);
@@ -391,7 +391,7 @@ scan_cluster(struct node *n, const struct replica_status *status, uint64_t now_m
         c.voters += f->is_voter;
         c.voters_connected += f->is_voter && f->is_connected;
     }
-    sample_strangers(n, &c);
+    sample_refused(n, &c);
     const struct record_access *nearest;
     c.expiring_keys = problems_count_expiring_keys(
         replica_state(n->replica), sample_wall_ms(&c, diagnostics_time_ms(n)), &nearest);

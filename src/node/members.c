@@ -198,7 +198,7 @@ node_membership(const struct node *n)
  * `cluster recover` abandons the other members on purpose, so a non-member counts only if this
  * node still has its initial members. */
 static bool
-is_split_from(const struct node *n, const struct cluster_stranger *peer)
+is_split_from(const struct node *n, const struct cluster_refused *peer)
 {
     struct rlog_members members;
     struct rlog_status log;
@@ -221,7 +221,7 @@ become_split(struct node *n, uint64_t peer, const char *detail)
 }
 
 void
-node_on_other_history(struct node *n, const struct cluster_stranger *peer, bool is_dialled)
+node_on_other_history(struct node *n, const struct cluster_refused *peer, bool is_dialled)
 {
     struct history_id own = replica_history_id(n->replica);
     struct rlog_members members;

@@ -11,7 +11,7 @@
 void node_members(const struct node *n, struct rlog_members *ret_members);
 /* Handles a peer with another history, as cluster_callbacks.other_history_cb. The node becomes split
  * if the peer proves that this node's history is the wrong one. */
-void node_on_other_history(struct node *n, const struct cluster_stranger *peer, bool is_dialled);
+void node_on_other_history(struct node *n, const struct cluster_refused *peer, bool is_dialled);
 /* Handles the history id that the node has stored, as replica_callbacks.history_cb. */
 void node_on_history_id(struct node *n, bool must_reopen);
 /* Calls replica_meet_peer() with the history id in the peer's hello. */

@@ -1,4 +1,5 @@
-/* Chooses and adopts the history id (rules CHOOSE and GATE_NEW in docs/internals/raft.md).
+/* Chooses and adopts the history id (rules CHOOSE, ANNOUNCE, GATE_NEW, PROPOSED and UNRELATED in
+ * docs/internals/raft.md).
  *
  * A leader without an id proposes one in its EPOCH record. A node stores the first proposal that it
  * applies, or else the id of the first peer with which it is about to exchange frames. */
@@ -80,14 +81,15 @@ history_ignore_unrelated_log(struct rlog_disk *disk, bool is_rejoining)
     struct rlog_found *found = &disk->found;
     if (!is_rejoining || !history_id_is_set(found->history) || found->snapshot.index != 0)
         return;
-    for (uint64_t i = 0; i < found->count; i++) {
-        struct rlog_entry entry;
-        if (found->entries[i].type != RLOG_COMMAND)
-            continue;
-        if (disk->ops->read(disk->ctx, found->first_index + i, &entry) != ST_OK)
+    uint64_t i = 0;
+    while (i < found->count && found->entries[i].type != RLOG_COMMAND)
+        i++;
+    if (i < found->count) {
+        struct rlog_entry first;
+        if (disk->ops->read(disk->ctx, found->first_index + i, &first) != ST_OK)
             return;
-        uint64_t founding = proposal_of(&entry);
-        blob_put(entry.blob);
+        uint64_t founding = proposal_of(&first);
+        blob_put(first.blob);
         if (founding == 0 || founding == found->history.founding)
             return;
     }

@@ -202,8 +202,8 @@ uint64_t history_proposal(const struct replica *r);
 /* Stores the id that a committed entry proposes, unless the node has one. Returns false if the log
  * has stopped. */
 bool history_apply(struct replica *r, const struct rlog_entry *entry) MUST_USE;
-/* Empties disk->found if it has only entries that a rejoining node got before it adopted its id. They
- * may have the same terms and indexes as the cluster's entries, so Raft would never replace them. */
+/* Empties disk->found if the log of a rejoining node does not begin with the proposal of its id. The
+ * entries may have the same terms and indexes as the cluster's entries, so Raft would never replace them. */
 void history_ignore_unrelated_log(struct rlog_disk *disk, bool is_rejoining);
 /* Implements rlog_callbacks.history_cb. */
 void history_stored_cb(void *ctx, bool must_reopen);

@@ -161,11 +161,11 @@ history_cb(void *ctx, bool must_reopen)
 }
 
 static void
-other_history_cb(void *ctx, const struct cluster_stranger *stranger, bool is_dialled)
+other_history_cb(void *ctx, const struct cluster_refused *refused, bool is_dialled)
 {
     struct node *n = ctx;
     if (!n->is_failed && n->cluster != NULL)
-        node_on_other_history(n, stranger, is_dialled);
+        node_on_other_history(n, refused, is_dialled);
 }
 
 static void

@@ -24,16 +24,18 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #define NODES_MAX    5
 #define ELECTION_MS  100
 #define FAULTS_MS    2500
+#define CALM_MS      600
 #define REPAIR_MS    5000
 #define QUEUES_MAX   512
 #define SEEDS        100
-#define MUTANT_SEEDS 2000
+#define MUTANT_SEEDS 10000
 #define WALL_MS      UINT64_C(1794233033000)
 
 struct volume {
@@ -42,7 +44,7 @@ struct volume {
     bool is_crashed;
     bool was_blank; /* True from a blank start until the node has caught up. */
     /* True if any node changed its volume while this one had seen an election, but had no id. It then
-     * meets only nodes with an id, because the others may have forgotten that election. */
+     * meets only blank nodes and those with an id, because the others may have forgotten that election. */
     bool is_stranded;
     uint64_t id_synced_ms; /* With BROKEN_HISTORY_SYNC, an earlier power cut loses the id. */
 };
@@ -97,6 +99,8 @@ struct world {
     bool is_traced;
     bool is_repaired;
     bool swaps_volumes;
+    bool has_two_histories; /* True if both have confirmed a queue. */
+    bool is_chosen;         /* True if the operator has chosen a history that has a majority. */
     struct rlog_members members;
     struct node nodes[NODES_MAX + 1];
     uint32_t queue_count;
@@ -235,7 +239,8 @@ static bool
 accept_hello(struct node *n, const struct node *from, struct link *l)
 {
     struct history_id own = replica_history_id(n->replica);
-    bool has_no_id = !history_id_is_set(own) && !history_id_is_set(l->hello);
+    bool has_no_id = !history_id_is_set(own) && !history_id_is_set(l->hello) &&
+                     n->volume->disk.term != 0 && from->volume->disk.term != 0;
     if (history_id_conflicts(own, l->hello) ||
         (has_no_id && (n->volume->is_stranded || from->volume->is_stranded))) {
         close_link(n->world, l);
@@ -568,9 +573,12 @@ choose_history(struct world *w)
 {
     uint64_t founding = 0;
     uint32_t voters = 0;
-    for (uint32_t i = 1; i <= w->queue_count; i++)
-        if (w->queues[i].founding != 0)
-            founding = w->queues[i].founding;
+    for (uint32_t i = 1; i <= w->queue_count; i++) {
+        if (w->queues[i].founding == 0)
+            continue;
+        w->has_two_histories |= founding != 0 && founding != w->queues[i].founding;
+        founding = w->queues[i].founding;
+    }
     EACH_NODE (n, w) {
         if (n->volume->disk.history.founding != founding) {
             swap_volume(n);
@@ -615,7 +623,8 @@ repair(struct world *w)
     w->is_repaired = true;
     EACH_NODE (n, w)
         n->cut_ms = 0;
-    if (w->swaps_volumes && !choose_history(w))
+    w->is_chosen = w->swaps_volumes && choose_history(w);
+    if (w->swaps_volumes && !w->is_chosen)
         return;
     uint64_t end_ms = w->now_ms + REPAIR_MS;
     while (!is_complete(w) && w->now_ms < end_ms && w->violation[0] == '\0')
@@ -641,9 +650,16 @@ simulate(struct world *w, uint64_t seed, bool is_traced)
         EACH_NODE (n, w)
             format_volume(w, &n->volumes[i], is_blank);
     }
+    uint64_t calm_ms = w->now_ms;
     uint64_t end_ms = w->now_ms + (w->swaps_volumes ? FAULTS_MS : FAULTS_MS / 4);
     while (w->now_ms < end_ms && w->violation[0] == '\0') {
-        if (below(w, 100) == 0)
+        /* Most seeds let both histories serve first. */
+        bool is_calm = w->swaps_volumes && seed % 5 >= 2 && w->now_ms < calm_ms + 2 * CALM_MS;
+        if (is_calm && w->now_ms == calm_ms + CALM_MS) {
+            EACH_NODE (n, w)
+                swap_volume(n);
+        }
+        if (!is_calm && below(w, 100) == 0)
             inject(w);
         step(w);
     }
@@ -655,24 +671,30 @@ simulate(struct world *w, uint64_t seed, bool is_traced)
     }
 }
 
+static struct world *last_world; /* Shared with the child process. */
+
 /* Returns the first violation of a seed in a static buffer, or NULL. The seed runs in a child process,
  * because a node whose log has entries of two histories can abort. */
 static const char *
 run(uint64_t seed, bool is_traced)
 {
-    static struct world *w;
     int status;
+    struct world *w = last_world;
     if (w == NULL)
-        w = mmap(NULL, sizeof *w, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+        w = last_world =
+            mmap(NULL, sizeof *w, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     ck_assert_ptr_ne(w, MAP_FAILED);
     pid_t child = fork();
     if (child == 0) {
+        (void)setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0});
+        if (mutant_breaks(BROKEN_UNRELATED))
+            (void)close(STDERR_FILENO); /* The failed assertion is expected. */
         simulate(w, seed, is_traced);
         _exit(0);
     }
     ck_assert_int_eq(waitpid(child, &status, 0), child);
     if (status != 0)
-        violate(w, "one-log: a node has crashed");
+        violate(w, "crash: a node has aborted");
     return w->violation[0] != '\0' ? w->violation : NULL;
 }
 
@@ -690,13 +712,19 @@ START_TEST(two_histories_stay_apart_and_the_chosen_one_serves)
     uint64_t traced = number_from("HISTORY_TRACE", 0);
     uint64_t last = traced != 0 ? traced : number_from("HISTORY_SEEDS", SEEDS);
     unsigned failed = 0;
+    unsigned doubled = 0;
+    unsigned chosen = 0;
     for (uint64_t seed = traced != 0 ? traced : 1; seed <= last; seed++) {
         const char *violation = run(seed, traced != 0);
         if (violation != NULL)
             (void)printf("seed %" PRIu64 ": %s\n", seed, violation);
         failed += violation != NULL;
+        doubled += last_world->has_two_histories;
+        chosen += last_world->is_chosen;
     }
     ck_assert_uint_eq(failed, 0);
+    ck_assert_msg(traced != 0 || (doubled >= last / 5 && chosen >= last / 5),
+                  "only %u seeds have two histories, and %u a chosen one", doubled, chosen);
 }
 END_TEST
 
@@ -704,9 +732,11 @@ static const struct {
     enum broken broken;
     const char *check;
 } MUTANTS[] = {
-    {BROKEN_HISTORY_SYNC, "no-client-entry"},  {BROKEN_HISTORY_LINKS, "no-client-entry"},
-    {BROKEN_HISTORY_PROPOSAL, "available"},    {BROKEN_GATE_NEW, "confirmed"},
-    {BROKEN_HISTORY_UNRELATED_LOG, "one-log"},
+    {BROKEN_HISTORY_SYNC, "no-client-entry"},
+    {BROKEN_HISTORY_LINKS, "no-client-entry"},
+    {BROKEN_PROPOSED, "available"},
+    {BROKEN_GATE_NEW, "confirmed"},
+    {BROKEN_UNRELATED, "crash"},
 };
 
 START_TEST(each_mutant_of_the_history_id_is_found)

@@ -371,7 +371,7 @@ oracle_members(struct sim *s, const struct sim_node *n)
     uint64_t used_index = rlog_newest_members(log, &used);
     uint64_t logged_index = sim_disk_members(n->disk, &logged);
     if (used_index == 0 && logged_index == 1 && (n->is_empty || n->is_joining))
-        return; /* The node ignores the entries from before the history id (rule GATE_NEW). */
+        return; /* The node ignores the entries from before the history id (rule UNRELATED). */
     if (used_index != logged_index || !rlog_members_equal(&used, &logged))
         sim_violation(s,
                       "members: node %u uses the %u members of entry %llu, but its log "

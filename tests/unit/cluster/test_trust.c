@@ -259,9 +259,9 @@ START_TEST(nodes_with_different_histories_refuse_each_other_and_both_know_why)
     ck_assert_int_eq(rig_start_with(&rig, &two), ST_OK);
     cluster_announce(rig.nodes[1].cluster, 0, 99);
     expect_refused("event=cluster.other_history peer=1");
-    ck_assert_uint_eq(cluster_stranger(rig.nodes[1].cluster, 0)->node, 2);
-    ck_assert_uint_eq(cluster_stranger(rig.nodes[2].cluster, 0)->last_index, 99);
-    ck_assert_ptr_null(cluster_stranger(rig.nodes[2].cluster, 1));
+    ck_assert_uint_eq(cluster_refused(rig.nodes[1].cluster, 0)->node, 2);
+    ck_assert_uint_eq(cluster_refused(rig.nodes[2].cluster, 0)->last_index, 99);
+    ck_assert_ptr_null(cluster_refused(rig.nodes[2].cluster, 1));
 }
 END_TEST
 
@@ -282,6 +282,17 @@ START_TEST(a_new_history_id_closes_the_links_of_the_peers_that_have_not_announce
 }
 END_TEST
 
+START_TEST(a_split_node_has_links_only_to_other_split_nodes)
+{
+    ck_assert(rig_start_all(&rig));
+    cluster_announce(rig.nodes[1].cluster, CLUSTER_FEATURE_SPLIT, 0);
+    cluster_announce(rig.nodes[2].cluster, CLUSTER_FEATURE_SPLIT, 0);
+    ck_assert(rig_connect(&rig, 1, 2));
+    ck_assert(rig_wait_for_log(&rig, "refused hello of node 3: one of the two nodes is split"));
+    ck_assert(!rig_is_up(&rig, 1, 3) && !rig_is_up(&rig, 2, 3));
+}
+END_TEST
+
 START_TEST(a_second_process_of_a_connected_member_is_refused)
 {
     struct raw copy;
@@ -290,7 +301,7 @@ START_TEST(a_second_process_of_a_connected_member_is_refused)
     ck_assert(rig_connect(&rig, 1, 2));
     for (int i = 0; i < 2; i++) {
         /* The first refusal could concern a member whose machine has restarted. */
-        ck_assert_ptr_null(cluster_stranger(rig.nodes[1].cluster, 0));
+        ck_assert_ptr_null(cluster_refused(rig.nodes[1].cluster, 0));
         ck_assert(raw_connect(&copy, &rig, 1, 2));
         ck_assert(!raw_greet(&copy, 2));
         raw_close(&copy);
@@ -298,7 +309,7 @@ START_TEST(a_second_process_of_a_connected_member_is_refused)
         cluster_send_user(rig.nodes[2].cluster, 1, CLUSTER_FRAME_USER, slice_from_text("alive"));
         rig_idle(&rig, 100);
     }
-    ck_assert_str_eq(cluster_stranger(rig.nodes[1].cluster, 0)->address, "127.0.0.1");
+    ck_assert_str_eq(cluster_refused(rig.nodes[1].cluster, 0)->address, "127.0.0.1");
     ck_assert_uint_eq(rig.nodes[1].downs[2] + rig.nodes[2].downs[1], 0);
 }
 END_TEST
@@ -540,6 +551,7 @@ trust_suite(void)
     tcase_add_test(tcase, nodes_with_different_histories_refuse_each_other_and_both_know_why);
     tcase_add_test(tcase,
                    a_new_history_id_closes_the_links_of_the_peers_that_have_not_announced_it);
+    tcase_add_test(tcase, a_split_node_has_links_only_to_other_split_nodes);
     tcase_add_test(tcase, a_second_process_of_a_connected_member_is_refused);
     tcase_add_test(tcase, a_node_with_a_newer_configuration_is_a_provisional_peer);
     tcase_add_test(tcase, a_provisional_peer_is_dropped_when_the_members_need_its_slot);

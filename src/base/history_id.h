@@ -1,7 +1,7 @@
 /* Defines the history id, which tells a replicated log from its copies and from unrelated logs with
  * the same cluster-token. docs/internals/raft.md has its rules under "The history id". */
-#ifndef HF_RAFT_HISTORY_ID_H
-#define HF_RAFT_HISTORY_ID_H
+#ifndef HF_BASE_HISTORY_ID_H
+#define HF_BASE_HISTORY_ID_H
 
 #include "base/bytes.h"
 
