@@ -45,6 +45,8 @@ command_free(struct command *command)
     bytes_fini(&command->text);
     bytes_fini(&command->grant.checks);
     control_stream_free(command->stream);
+    if (command->context_fini_cb != NULL)
+        command->context_fini_cb(command->context);
     mem_free(command->context);
     mem_free_secret(command->login);
     mem_free(command);

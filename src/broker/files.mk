@@ -110,6 +110,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/operator/operate.c src/broker/operator/operate.h \
 	src/broker/operator/stats.c src/broker/operator/stats.h \
 	src/broker/operator/stats_query.c src/broker/operator/stats_query.h \
+	src/broker/operator/stats_series.c src/broker/operator/stats_series.h \
 	src/broker/operator/task.c src/broker/operator/task.h \
 	src/broker/publish/admission.c src/broker/publish/admission.h \
 	src/broker/publish/content_dedup.c src/broker/publish/content_dedup.h \

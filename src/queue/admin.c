@@ -129,13 +129,27 @@ add_row(struct state *s, struct stats_history *history, const struct stats_histo
     stats_history_add(history, row);
 }
 
-void
-queue_add_stats(struct state *s, struct queue *q, const struct record_stats_row *row)
+struct stats_history_row
+queue_stats_row(const struct queue *q, const struct record_stats_row *row)
 {
     struct stats_history_row stored = {.at_secs = row->at_secs};
     memcpy(stored.columns, row->columns, sizeof row->columns);
-    stored.columns[STATS_COLUMNS] = q->settings[SETTING_STATS_FREQUENCY_SECS];
+    stored.columns[STATS_LAG] = row->lag;
+    stored.columns[STATS_POLLS] = row->polls;
+    /* A total falls if a failover has lost durability-0 messages. */
+    for (enum stats_count i = 0; i < STATS_COUNTS; i++)
+        stored.columns[STATS_FIRST_COUNT + i] = excess_u64(row->totals[i], q->stats_totals[i]);
+    stored.columns[STATS_INTERVAL] = q->settings[SETTING_STATS_FREQUENCY_SECS];
+    return stored;
+}
+
+void
+queue_add_stats(struct state *s, struct queue *q, const struct record_stats_row *row)
+{
+    const struct stats_history_row stored = queue_stats_row(q, row);
     add_row(s, q->stats, &stored);
+    UNDO_SAVE(s, q->stats_totals);
+    memcpy(q->stats_totals, row->totals, sizeof row->totals);
 }
 
 void

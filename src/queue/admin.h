@@ -5,6 +5,7 @@
 #define HF_QUEUE_ADMIN_H
 
 #include "queue/state.h"
+#include "queue/stats_history.h"
 
 /* Creates a queue and returns it. The name must be unused, and number must be at least
  * s->next_queue. */
@@ -28,6 +29,9 @@ void queue_set_settings(struct state *s,
 
 /* Pauses or resumes the delivery of the queue's messages. */
 void queue_set_paused(struct state *s, struct queue *q, bool is_paused);
+
+/* Returns the row that queue_add_stats() would store. */
+struct stats_history_row queue_stats_row(const struct queue *q, const struct record_stats_row *row);
 
 /* Appends a row to the queue's statistics. */
 void queue_add_stats(struct state *s, struct queue *q, const struct record_stats_row *row);

@@ -418,9 +418,7 @@ index_remove_session(struct session *x)
  * commits, and a snapshot in progress holds a pin while it reads messages. Deleting a
  * large queue therefore neither stalls nor breaks a snapshot. */
 
-/* A stored row ends with the interval between rows. A usage row has the record's has_ipv4 flag
- * before that. */
-#define STATS_HISTORY_COLUMNS (STATS_COLUMNS + 1)
+/* A stored usage row ends with the record's has_ipv4 flag and the interval between rows. */
 #define USAGE_HISTORY_COLUMNS (USAGE_COLUMNS + 2)
 
 static int
@@ -511,7 +509,7 @@ queue_new(uint64_t number, struct slice name)
     tree_init(&q->session_order, compare_sessions);
     q->next_order = 1;
     q->next_session = 1;
-    q->stats = stats_history_new(STATS_HISTORY_COLUMNS);
+    q->stats = stats_history_new(STATS_STORED_COLUMNS);
     q->usage = stats_history_new(USAGE_HISTORY_COLUMNS);
     return q;
 }

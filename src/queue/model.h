@@ -389,8 +389,10 @@ struct queue {
     struct queue_totals totals; /* The counters for metrics. Leader only. */
     struct stats_history *stats;
     struct stats_history *usage;
-    struct queue_outcomes *outcomes; /* See queue/message/outcomes.h. May be NULL. */
-    struct list_node in_unscanned;   /* The node in state->unscanned or state->scanning. */
+    uint64_t failed_deliveries;          /* The sum of the LEDGER_ADD records. */
+    uint64_t stats_totals[STATS_COUNTS]; /* The totals of the last STATS_ROW record. */
+    struct queue_outcomes *outcomes;     /* See queue/message/outcomes.h. May be NULL. */
+    struct list_node in_unscanned;       /* The node in state->unscanned or state->scanning. */
     struct list *unscanned; /* Points to state->unscanned. NULL while the queue is deleted. */
     struct state *state;
     struct tree_node in_numbers;

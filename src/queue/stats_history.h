@@ -14,7 +14,7 @@
 #include "base/blob.h"
 #include "base/bytes.h"
 
-#define STATS_HISTORY_COLUMNS_MAX 10
+#define STATS_HISTORY_COLUMNS_MAX 15
 #define STATS_ROW_MAX_BYTES       (10u * (STATS_HISTORY_COLUMNS_MAX + 1))
 
 struct stats_history_row {

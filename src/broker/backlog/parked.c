@@ -49,6 +49,7 @@ void
 parked_init(struct parking *parking)
 {
     list_init(&parking->requests);
+    list_init(&parking->queries);
     parking->timer.kind = TIMER_PARKED;
 }
 
@@ -331,11 +332,20 @@ parked_forget(struct broker *b, uint16_t origin, const uint64_t *conn)
     }
 }
 
+static void
+end_query(struct broker *b, struct stats_query *query)
+{
+    backlog_reader_release(b, &query->reader);
+    list_remove(&query->in_parking);
+}
+
 void
 parked_drop(struct broker *b)
 {
     LIST_FOREACH_SAFE (node, &b->parking.requests)
         parked_free(b, parked_of(node));
+    LIST_FOREACH_SAFE (node, &b->parking.queries)
+        end_query(b, CONTAINER_OF(node, struct stats_query, in_parking));
     timer_cancel(b, &b->parking.timer);
 }
 
@@ -344,7 +354,8 @@ stats_query_free(struct broker *b, struct stats_query *query)
 {
     if (query == NULL)
         return;
-    backlog_reader_release(b, &query->reader);
+    if (list_is_linked(&query->in_parking))
+        end_query(b, query);
     mem_free(query->rows);
     mem_free(query);
 }

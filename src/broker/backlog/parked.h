@@ -31,6 +31,9 @@ struct stats_query;
 
 struct parking {
     struct list requests; /* The struct parked objects in order of arrival. */
+    /* Every struct stats_query, including those of admin commands, which can outlast the
+     * leadership. */
+    struct list queries;
     struct timer timer;
     uint64_t pass;   /* Counts the passes over the list. */
     bool is_in_pass; /* True if the last turn ended before its pass was complete. */
@@ -89,10 +92,10 @@ void parked_forget_client(struct broker *b, struct client *c);
  * without replying. If conn is not NULL, frees only those of that connection. */
 void parked_forget(struct broker *b, uint16_t origin, const uint64_t *conn);
 
-/* Frees all parked requests when this node stops leading. */
+/* Frees all parked requests and ends all statistics queries when this node stops leading. */
 void parked_drop(struct broker *b);
 
-/* Frees the progress of stats_read(). query may be NULL. */
+/* Frees a statistics query, which may be NULL. b is not used if parked_drop() has ended the query. */
 void stats_query_free(struct broker *b, struct stats_query *query);
 
 #endif

@@ -21,6 +21,8 @@
 #define PERIOD_DELIVERIES 20
 /* failures_queue.recent_acks halves at this interval, so it covers about as long as two periods. */
 #define HALF_LIFE_MS      32768
+/* One record counts the failures of this time, which a failover can therefore lose. */
+#define UNLOGGED_MS       100
 
 const char *
 delivery_failure_name(enum delivery_failure cause)
@@ -139,6 +141,8 @@ failures_add(const struct message *m, uint8_t kind, uint64_t now_ms)
     }
     struct failures *f = lq->failures.recent;
     m->queue->totals.failed++;
+    if (lq->failures.unlogged++ == 0)
+        timer_set(m->queue->state->leader, queue_timer(lq, TIMER_LEDGER), now_ms + UNLOGGED_MS);
     bool is_event = cause != DELIVERY_CONSUMER_LOST || cause != f->cause || session != f->session;
     if (f->deliveries++ == 0)
         f->since_ms = now_ms;

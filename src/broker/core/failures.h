@@ -70,6 +70,7 @@ struct failures_queue {
     uint64_t acked_ms;       /* The time of the last ack or leader change, or 0. */
     /* A decaying count of the acks up to acked_ms (broker/core/failures.c). */
     uint32_t recent_acks;
+    uint32_t unlogged; /* The failed deliveries since the last leader_queue_replicate_ledger(). */
 };
 
 /* Returns the static name of a cause, as used in metric labels. */

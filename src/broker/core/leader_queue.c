@@ -57,11 +57,13 @@ leader_queue_find(const struct broker *b, struct slice name, struct queue **ret_
 void
 leader_queue_replicate_ledger(struct broker *b, struct leader_queue *lq, uint64_t lost)
 {
-    if (ledger_sum(lq->queue->volatile_ledger.removed) + lost == 0)
+    if (ledger_sum(lq->queue->volatile_ledger.removed) + lost + lq->failures.unlogged == 0)
         return;
     struct record record = {.type = RECORD_LEDGER_ADD,
                             .queue = lq->queue->number,
                             .ledger = ledger_take_volatile(lq->queue)};
     record.ledger.removed[REMOVED_LOST] += lost;
+    record.ledger.failed = lq->failures.unlogged;
+    lq->failures.unlogged = 0;
     batch_apply(b, NULL, false, &record);
 }

@@ -35,9 +35,9 @@ struct leader_queue *leader_queue_peek(const struct queue *q);
 enum status
 leader_queue_find(const struct broker *b, struct slice name, struct queue **ret_queue) MUST_USE;
 
-/* Logs the counts of the durability-0 messages that have left the queue since the last call, if
- * there are any (queue/message/ledger.h). Also counts `lost` messages that are still in the
- * queue. */
+/* Logs the counts of the failed deliveries and of the durability-0 messages that have left the queue
+ * since the last call, if there are any (queue/message/ledger.h). Also counts `lost` messages that
+ * are still in the queue. */
 void leader_queue_replicate_ledger(struct broker *b, struct leader_queue *lq, uint64_t lost);
 
 /* Returns true if a message of q can have a time to live. */

@@ -7,7 +7,10 @@
 #include "broker/core/internal.h"
 #include "broker/core/timer.h"
 #include "broker/delivery/throttle.h"
+#include "queue/admin.h"
+#include "queue/message/ledger.h"
 #include "queue/stats_history.h"
+#include "queue/topic/subscription.h"
 
 #include <assert.h>
 #include <string.h>
@@ -40,6 +43,23 @@ leader_queue_live(const struct broker *b,
     columns[STATS_DEAD] = dead_letters_count(b->state, lq->queue);
     columns[STATS_DELAYED] = delays_count(b, lq);
     columns[STATS_DURABLE] = counts->durable;
+}
+
+struct record_stats_row
+stats_sample(const struct broker *b, const struct leader_queue *lq, uint64_t at_secs)
+{
+    const struct queue *q = lq->queue;
+    struct record_stats_row row = {
+        .at_secs = at_secs,
+        .lag = queue_lag(b->state, q),
+        /* A consumer has no open request while it works, or between two short polls. */
+        .polls = max_u64(lq->polls.count, leader_queue_is_polled(b, lq)),
+        .totals = {[STATS_PUBLISHED] = q->ledger.entered + q->volatile_ledger.entered,
+                   [STATS_FINISHED] = ledger_removed(q, REMOVED_ACKED),
+                   [STATS_FAILED] = q->failed_deliveries},
+    };
+    leader_queue_live(b, lq, row.columns);
+    return row;
 }
 
 static uint64_t
@@ -192,13 +212,16 @@ trim(struct broker *b, struct leader_queue *lq, bool is_usage)
 bool
 stats_row_is_idle(const uint64_t *columns, bool is_usage)
 {
-    if (!is_usage)
-        return (columns[STATS_PUBLISHERS] | columns[STATS_SUBSCRIBERS] | columns[STATS_ADMINS]) ==
-               0;
-    uint64_t traffic = 0;
-    for (uint32_t i = 0; i < USAGE_STORED_BYTES; i++)
-        traffic |= columns[i];
-    return traffic == 0;
+    uint64_t activity = 0;
+    if (is_usage) {
+        for (uint32_t i = 0; i < USAGE_STORED_BYTES; i++)
+            activity |= columns[i];
+        return activity == 0;
+    }
+    for (uint32_t i = STATS_POLLS; i < STATS_INTERVAL; i++)
+        activity |= columns[i];
+    return (activity | columns[STATS_PUBLISHERS] | columns[STATS_SUBSCRIBERS] |
+            columns[STATS_ADMINS]) == 0;
 }
 
 static enum setting_id
@@ -213,7 +236,7 @@ is_repetition(const struct queue *q, const uint64_t *columns, bool is_usage)
 {
     const struct stats_history *h = is_usage ? q->usage : q->stats;
     const struct stats_history_row last = stats_history_last(h);
-    size_t size_bytes = (is_usage ? USAGE_COLUMNS : STATS_COLUMNS) * sizeof *columns;
+    size_t size_bytes = (is_usage ? USAGE_COLUMNS : STATS_INTERVAL) * sizeof *columns;
     return h->row_count > 0 && stats_row_is_idle(columns, is_usage) &&
            last.columns[h->columns - 1] == q->settings[period_setting(is_usage)] &&
            memcmp(last.columns, columns, size_bytes) == 0;
@@ -222,7 +245,7 @@ is_repetition(const struct queue *q, const uint64_t *columns, bool is_usage)
 uint64_t
 stats_sampled_secs(const struct broker *b, const struct queue *q, bool is_usage)
 {
-    const struct leader_queue *lq = leader_queue_use(q);
+    const struct leader_queue *lq = leader_queue_read(q);
     uint64_t period = period_secs(lq, period_setting(is_usage));
     bool is_late = timer_is_due(b, &lq->timers[is_usage ? TIMER_USAGE : TIMER_STATS]);
     return excess_u64(b->clock.time_ms / 1000 / period, is_late) * period;
@@ -244,6 +267,8 @@ store_last_omitted(struct broker *b, struct queue *q, bool is_usage)
     } else {
         record.stats.at_secs = at_secs;
         memcpy(record.stats.columns, last.columns, sizeof record.stats.columns);
+        record.stats.lag = last.columns[STATS_LAG];
+        memcpy(record.stats.totals, q->stats_totals, sizeof record.stats.totals);
     }
     stats_add_row(b, q, &record);
 }
@@ -265,9 +290,9 @@ stats_row(struct broker *b, struct leader_queue *lq)
     struct record record;
     record.type = RECORD_STATS_ROW;
     record.queue = lq->queue->number;
-    record.stats.at_secs = row_time(b, lq, SETTING_STATS_FREQUENCY_SECS);
-    leader_queue_live(b, lq, record.stats.columns);
-    if (!is_repetition(lq->queue, record.stats.columns, false))
+    record.stats = stats_sample(b, lq, row_time(b, lq, SETTING_STATS_FREQUENCY_SECS));
+    const struct stats_history_row stored = queue_stats_row(lq->queue, &record.stats);
+    if (!is_repetition(lq->queue, stored.columns, false))
         stats_add_row(b, lq->queue, &record);
     trim(b, lq, false);
     drop_expired(b, lq);

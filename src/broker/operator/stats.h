@@ -4,6 +4,9 @@
  * times. A new leader writes a row that was lost with the previous leader or was due
  * during the election. A longer time without a leader leaves a gap.
  *
+ * A row's counts come from replicated totals. The next row therefore includes the traffic before a
+ * failover or a gap.
+ *
  * The repetitions of an idle row are neither logged nor stored. stats_query.c reconstructs them,
  * also for a time without a leader. An idle queue therefore does not grow, even if it has messages.
  *
@@ -39,6 +42,9 @@ struct usage_queue {
 void leader_queue_live(const struct broker *b,
                        const struct leader_queue *lq,
                        uint64_t columns[STATS_COLUMNS]);
+/* Returns the fields of a STATS_ROW record with the queue's current values. */
+struct record_stats_row
+stats_sample(const struct broker *b, const struct leader_queue *lq, uint64_t at_secs);
 /* Sets the timers for the next statistics and usage rows from the current settings. */
 void stats_schedule(struct broker *b, struct leader_queue *lq);
 /* Sets the timers for statistics and usage rows when this node becomes the leader. A
@@ -61,7 +67,7 @@ uint64_t stats_sampled_secs(const struct broker *b, const struct queue *q, bool 
  * which tells readers where the old interval ends. */
 void stats_end_intervals(struct broker *b, struct queue *q, const struct record_settings_set *set);
 
-/* Returns true if a statistics row shows no client, or a usage row shows no traffic. */
+/* Returns true if a statistics row shows neither clients nor traffic, or a usage row shows no traffic. */
 bool stats_row_is_idle(const uint64_t *columns, bool is_usage);
 
 /* Returns how many rows this broker has discarded because it could not seal them. */

@@ -10,82 +10,73 @@
 #include "queue/stats_history.h"
 
 #include <assert.h>
+#include <string.h>
 
 #define DAY_SECS    (STATS_DAY_MS / 1000)
 #define ROWS_FIRST  64
 #define CHUNK_BYTES (256u << 10)
+/* The cost of decoding and visiting a stored row. */
+#define ROW_STEPS   (4 * WORK_VISIT_STEPS)
 
-static uint32_t
-column_count(const struct stats_query *query)
+/* --- Queries --- */
+
+static uint64_t
+period_of(const struct stats_history *h, const struct stats_history_row *row)
 {
-    return query->is_usage ? USAGE_COLUMNS : STATS_COLUMNS;
+    return max_u64(1, min_u64(row->columns[h->columns - 1], DAY_SECS));
 }
 
-/* Adds a row to the result if it belongs to the day. */
+/* Visits the omitted repetitions of the previous row, up to and including until_secs. */
 static void
-collect(struct stats_query *query, const struct stats_history_row *row)
+visit_idle(struct stats_query *query, const struct stats_history *h, uint64_t until_secs)
 {
-    if (query->lacks_memory || row->at_secs < query->first_secs || row->at_secs >= query->end_secs)
+    const struct stats_history_row *row = &query->last;
+    if (row->at_secs == 0 || row->at_secs >= query->end_secs ||
+        !stats_row_is_idle(row->columns, query->is_usage))
         return;
-    if (query->count == query->capacity) {
-        uint32_t capacity = query->capacity == 0 ? ROWS_FIRST : query->capacity * 2;
-        void *rows = mem_try_realloc(query->rows, capacity * sizeof *query->rows);
-        if (rows == NULL) {
-            query->lacks_memory = true;
-            return;
-        }
-        query->rows = rows;
-        query->capacity = capacity;
-    }
-    query->visits++;
-    struct stats_row_view *view = &query->rows[query->count++];
-    *view = (struct stats_row_view){.at_secs = row->at_secs};
-    for (uint32_t i = 0; i < column_count(query); i++)
-        view->columns[i] = row->columns[i];
-    if (query->is_usage)
-        view->has_ipv4 = (uint8_t)row->columns[USAGE_COLUMNS];
+    uint64_t period = period_of(h, row);
+    const struct stats_run run = {
+        .columns = row->columns,
+        .first_secs = (max_u64(row->at_secs + 1, query->first_secs) + period - 1) / period * period,
+        .last_secs = min_u64(until_secs, query->end_secs - 1) / period * period,
+        .period_secs = period,
+    };
+    if (run.first_secs <= run.last_secs)
+        query->visit_cb(query, &run);
 }
 
-/* Reconstructs the omitted repetitions of the previous row, up to and including until_secs. */
-static void
-collect_idle(struct stats_query *query, const struct stats_history *h, uint64_t until_secs)
-{
-    struct stats_history_row row = query->last;
-    uint64_t period = max_u64(1, min_u64(row.columns[h->columns - 1], DAY_SECS));
-    if (row.at_secs == 0 || row.at_secs >= query->end_secs ||
-        !stats_row_is_idle(row.columns, query->is_usage))
-        return;
-    row.at_secs = (max_u64(row.at_secs + 1, query->first_secs) + period - 1) / period * period;
-    for (; row.at_secs <= min_u64(until_secs, query->end_secs); row.at_secs += period)
-        collect(query, &row);
-}
-
-/* Collects the encoded rows of a block or of the history h. The first of them normally repeats the
+/* Visits the encoded rows of a block or of the history h. The first of them normally repeats the
  * previous row. If it does not, the rows in between are lost, and must not be reported as idle. */
 static void
-collect_rows(struct stats_query *query, const struct stats_history *h, struct slice rows)
+visit_rows(const struct broker *b,
+           struct stats_query *query,
+           const struct stats_history *h,
+           struct slice rows)
 {
     struct reader r = reader_of(rows);
     struct stats_history_row row = {0};
     for (bool is_first = true; stats_rows_next(&r, h->columns, &row); is_first = false) {
         if (!is_first)
-            collect_idle(query, h, excess_u64(row.at_secs, row.columns[h->columns - 1]));
-        if (!is_first || row.at_secs != query->last.at_secs)
-            collect(query, &row);
+            visit_idle(query, h, excess_u64(row.at_secs, row.columns[h->columns - 1]));
+        if ((!is_first || row.at_secs != query->last.at_secs) && row.at_secs >= query->first_secs &&
+            row.at_secs < query->end_secs)
+            query->visit_cb(query, &(struct stats_run){row.columns, row.at_secs, row.at_secs,
+                                                       period_of(h, &row), true});
         query->last = row;
-        query->visits++;
+        work_charge(b, ROW_STEPS);
     }
 }
 
 static void
-collect_block(struct stats_query *query,
-              const struct stats_history *h,
-              const struct stored_message *block)
+visit_block(const struct broker *b,
+            struct stats_query *query,
+            const struct stats_history *h,
+            const struct stored_message *block)
 {
     uint64_t sealed_secs = block->message.ready_ms / 1000;
     if (sealed_secs < query->first_secs)
         return;
-    collect_rows(query, h, stats_block_rows(block->body, query->is_usage));
+    visit_rows(b, query, h, stats_block_rows(block->body, query->is_usage));
     /* A row is written within a day of its time, even if its timer is late. */
     query->is_complete =
         query->last.at_secs >= query->end_secs || sealed_secs >= query->end_secs + DAY_SECS;
@@ -101,14 +92,17 @@ next_segment(const struct stats_query *query, const struct queue *q)
     return query->is_complete ? NULL : g;
 }
 
-/* Continues a query. Returns the same codes as stats_read(). */
-static enum status
-advance(struct broker *b, const struct queue *q, struct stats_query *query)
+enum status
+stats_query_advance(struct broker *b, const struct queue *q, struct stats_query *query)
 {
+    if (!list_is_linked(&query->in_parking))
+        return ST_CLOSED;
     const struct stats_history *h = query->is_usage ? q->usage : q->stats;
     const struct backlog_segment *g = next_segment(query, q);
-    while (g != NULL && !query->is_complete) { /* bound: the blocks of one chunk */
+    while (g != NULL && !query->is_complete) { /* bound: the work budget */
         struct stored_message block;
+        if (!work_may_continue(b))
+            return ST_AGAIN;
         if (query->reader.segment != g->id)
             backlog_reader_seek(b, &query->reader, g, 0, CHUNK_BYTES);
         enum reader_result result = backlog_reader_next(b, &query->reader, g, &block);
@@ -117,29 +111,66 @@ advance(struct broker *b, const struct queue *q, struct stats_query *query)
         if (result == READER_WAIT)
             return parked_is_repair_overdue(b, &query->reader) ? ST_IO : ST_AGAIN;
         if (result == READER_MESSAGE) {
-            collect_block(query, h, &block);
+            visit_block(b, query, h, &block);
         } else if (result == READER_END) {
             query->after = g->id;
             g = next_segment(query, q);
         }
     }
     if (!query->is_complete)
-        collect_rows(query, h, stats_history_rows(h));
-    collect_idle(query, h, stats_sampled_secs(b, q, query->is_usage));
-    return query->lacks_memory ? ST_NOMEM : ST_OK;
+        visit_rows(b, query, h, stats_history_rows(h));
+    visit_idle(query, h, stats_sampled_secs(b, q, query->is_usage));
+    return ST_OK;
 }
 
-static struct stats_query *
-query_new(struct broker *b, const struct queue *q, bool is_usage, uint64_t day)
+struct stats_query *
+stats_query_new(struct broker *b,
+                bool is_usage,
+                uint64_t first_secs,
+                uint64_t end_secs,
+                stats_visit_cb *visit_cb)
 {
     struct stats_query *query = mem_calloc(1, sizeof *query);
+    query->visit_cb = visit_cb;
     query->is_usage = is_usage;
-    query->is_complete = day < (is_usage ? q->usage : q->stats)->first_day;
-    query->first_secs = day * DAY_SECS;
-    query->end_secs = query->first_secs + DAY_SECS;
+    query->first_secs = first_secs;
+    query->end_secs = end_secs;
     backlog_reader_init(&query->reader, READ_SCAN, &b->parking.timer);
     query->reader.skips_corrupt = true;
+    list_push_back(&b->parking.queries, &query->in_parking);
     return query;
+}
+
+/* --- The rows of one day --- */
+
+static bool
+reserve_row(struct stats_query *query)
+{
+    if (query->count < query->capacity)
+        return true;
+    uint32_t capacity = query->capacity == 0 ? ROWS_FIRST : query->capacity * 2;
+    void *rows =
+        query->lacks_memory ? NULL : mem_try_realloc(query->rows, capacity * sizeof *query->rows);
+    query->lacks_memory = rows == NULL;
+    if (rows == NULL)
+        return false;
+    query->rows = rows;
+    query->capacity = capacity;
+    return true;
+}
+
+static void
+collect_cb(struct stats_query *query, const struct stats_run *run)
+{
+    size_t size_bytes = (query->is_usage ? USAGE_COLUMNS : STATS_COLUMNS) * sizeof *run->columns;
+    for (uint64_t at_secs = run->first_secs; at_secs <= run->last_secs && reserve_row(query);
+         at_secs += run->period_secs) {
+        struct stats_row_view *view = &query->rows[query->count++];
+        *view = (struct stats_row_view){.at_secs = at_secs};
+        memcpy(view->columns, run->columns, size_bytes);
+        if (query->is_usage)
+            view->has_ipv4 = (uint8_t)run->columns[USAGE_COLUMNS];
+    }
 }
 
 enum status
@@ -155,11 +186,15 @@ stats_read(struct broker *b,
     struct stats_query **query = parked_stats_query(b);
     if (query == NULL)
         query = &unparked;
-    if (*query == NULL)
-        *query = query_new(b, q, is_usage, day);
-    enum status status = advance(b, q, *query);
-    work_charge(b, (*query)->visits * WORK_VISIT_STEPS);
-    (*query)->visits = 0;
+    if (*query == NULL) {
+        *query = stats_query_new(b, is_usage, day * DAY_SECS, (day + 1) * DAY_SECS, collect_cb);
+        (*query)->is_complete = day < (is_usage ? q->usage : q->stats)->first_day;
+    }
+    uint32_t old_count = (*query)->count;
+    enum status status = stats_query_advance(b, q, *query);
+    work_charge(b, ((*query)->count - old_count) * WORK_VISIT_STEPS);
+    if (status == ST_OK && (*query)->lacks_memory)
+        status = ST_NOMEM;
     if (status == ST_OK) {
         *ret_rows = (*query)->rows;
         *ret_count = (*query)->count;

@@ -74,8 +74,15 @@ ledger_apply(struct state *s, struct queue *q, const struct record_ledger *field
     memcpy(change.removed, fields->removed, sizeof change.removed);
     ledger_add(s, q, &change);
     drops_add(s, q, fields->drops);
-    if (fields->is_imported)
-        events_settle_expired(s, q, 0);
+    UNDO_SAVE(s, q->failed_deliveries);
+    q->failed_deliveries += fields->failed;
+    if (!fields->is_imported)
+        return;
+    events_settle_expired(s, q, 0);
+    /* The next statistics row must not count the queue's life on another cluster. */
+    UNDO_SAVE(s, q->stats_totals);
+    q->stats_totals[STATS_PUBLISHED] += change.entered;
+    q->stats_totals[STATS_FINISHED] += change.removed[REMOVED_ACKED];
 }
 
 void

@@ -500,6 +500,7 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
         CODE_WITH(c, ledger_removed_put, ledger_removed_get, record->ledger.removed);
         CODE_WITH(c, drops_put, drops_get, &record->ledger.drops);
         CODE_U8(c, record->ledger.is_imported);
+        CODE_U64(c, record->ledger.failed);
         return ST_OK;
     case RECORD_PRODUCER_SET:
         code_producer(c, &record->producer);
@@ -509,6 +510,10 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
         return ST_OK;
     case RECORD_STATS_ROW:
         code_row(c, &record->stats.at_secs, record->stats.columns, STATS_COLUMNS);
+        CODE_U64(c, record->stats.lag);
+        CODE_U64(c, record->stats.polls);
+        for (enum stats_count i = 0; i < STATS_COUNTS; i++)
+            CODE_U64(c, record->stats.totals[i]);
         return ST_OK;
     case RECORD_USAGE_ROW:
         code_row(c, &record->usage.at_secs, record->usage.columns, USAGE_COLUMNS);

@@ -448,9 +448,30 @@ enum stats_column {
     STATS_COLUMNS,
 };
 
+/* What a row counts for the time since the previous row. */
+enum stats_count {
+    STATS_PUBLISHED, /* Messages that have entered the queue (queue/message/ledger.h). */
+    STATS_FINISHED,  /* Acknowledged messages. */
+    STATS_FAILED,    /* Failed deliveries (broker/core/failures.h). */
+    STATS_COUNTS,
+};
+
+/* A stored row has these columns after those of enum stats_column, which getstats reports. */
+enum {
+    STATS_LAG = STATS_COLUMNS,
+    STATS_POLLS, /* From here to STATS_INTERVAL, an idle row has zeros. */
+    STATS_FIRST_COUNT,
+    STATS_INTERVAL = STATS_FIRST_COUNT + STATS_COUNTS,
+    STATS_STORED_COLUMNS,
+};
+
 struct record_stats_row {
     uint64_t at_secs;
     uint64_t columns[STATS_COLUMNS];
+    uint64_t lag;   /* The messages that wait for the queue in the archives of its topics. */
+    uint64_t polls; /* The SQS and SMQ consumers, which do not log in. */
+    /* The counts since the creation of the queue. The stored row has their increase. */
+    uint64_t totals[STATS_COUNTS];
 };
 
 /* The columns of a usage row count bytes: sent and received on the network, and

@@ -292,6 +292,9 @@ read_queue_body(struct state *s, struct reader *r, struct queue *q)
     q->ledger.entered = read_varint(r);
     ledger_removed_get(r, q->ledger.removed);
     drops_get(r, &q->drops);
+    q->failed_deliveries = read_varint(r);
+    for (enum stats_count i = 0; i < STATS_COUNTS; i++)
+        q->stats_totals[i] = read_varint(r);
     bool has_pause = reader_left(r) > 0;
     uint8_t is_paused = has_pause ? read_u8(r) : 0;
     struct slice owner = read_slice(r, reader_left(r));

@@ -64,7 +64,7 @@ enum account_counter {
 #define ACCOUNT_REPLICATED_COUNTERS ACCOUNT_SELECTORS
 
 /* The limit on the statistics and usage rows that a queue has in memory (broker/operator/stats.h). */
-#define QUEUE_STATS_BYTES 3840u
+#define QUEUE_STATS_BYTES 3584u
 
 /* The memory that is charged for each object, including the leader's state for it and its statistics. */
 #define QUEUE_COST_BYTES           (12u << 10)

@@ -35,6 +35,7 @@ export const ADMIN_TOUR = {
     const subscriber = await api.cluster.subscriber(1, { node: api.nodeId - 1 });
     await subscriber.message();
     await api.ok("queue/inspect", { name: queue });
+    await api.ok("stats/history", { queue, range: "month" });
     await api.ok("queue/explain", { name: queue });
     await until(async () => (await api.ok("problem/list")).problems.length > 0);
     assert.equal((await api.ok("dlq/purge", { queue, "dry-run": true })).purged, 1);

@@ -19,7 +19,7 @@ const FILTERED = `cluster/leader command/list key/self node/ports overview/show 
 const ALLOWED = {
   backup: words(`${FILTERED} backup/stream backup/position backup/record`),
   monitor: words(`${FILTERED} cluster/status cluster/members node/health archive/status backlog/status
-    queue/show queue/explain queue/inspect topic/show topic/inspect subscription/show schedule/show task/show
+    queue/show queue/explain queue/inspect stats/history topic/show topic/inspect subscription/show schedule/show task/show
     exchange/show policy/show topic/declare subscription/declare client/list management/page
     getlivestats getstats getusage getcfg audit notifications
     GetQueueUrl GetQueueAttributes ListQueueTags ListDeadLetterSourceQueues ListMessageMoveTasks GetTopicAttributes`),

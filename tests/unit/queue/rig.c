@@ -438,12 +438,15 @@ rig_sample(enum record_type type)
         record.stats.at_secs = 1796000000;
         for (int i = 0; i < STATS_COLUMNS; i++)
             record.stats.columns[i] = (uint64_t)i << (i * 7);
+        record.stats.lag = 1;
+        record.stats.polls = 2;
+        record.stats.totals[STATS_FAILED] = 3;
     } else if (type == RECORD_USAGE_ROW) {
         record.usage.at_secs = 1796000000;
         record.usage.columns[USAGE_COLUMNS - 1] = UINT64_MAX;
         record.usage.has_ipv4 = 1;
     } else if (type == RECORD_LEDGER_ADD) {
-        record.ledger = (struct record_ledger){{1, 2, 3}, {2, 7000, 9000, 1}, 1};
+        record.ledger = (struct record_ledger){{1, 2, 3}, {2, 7000, 9000, 1}, 1, 4};
     } else if (type == RECORD_STATS_SEAL) {
         record.stats_segment = 77;
     } else if (type == RECORD_HISTORY_TRIM) {

@@ -369,7 +369,7 @@ act_admin(struct rig *rig, struct queue *q)
     if (record.type == RECORD_STATS_ROW) {
         /* Scale the time so that the rows span many days. */
         record.stats.at_secs = rig->now_ms / 1000 * 50;
-        record.stats.columns[0] = rig_random(rig, 1000);
+        record.stats.columns[0] = record.stats.totals[STATS_PUBLISHED] = rig_random(rig, 1000);
     }
     if (record.type == RECORD_USAGE_ROW)
         record.usage.at_secs = rig->now_ms / 1000 * 50;

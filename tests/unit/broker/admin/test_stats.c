@@ -8,6 +8,7 @@
 #include "broker/core/internal.h"
 #include "broker/operator/stats.h"
 #include "broker/operator/stats_query.h"
+#include "broker/operator/stats_series.h"
 #include "queue/snapshot/digest.h"
 #include "queue/stats_history.h"
 
@@ -71,11 +72,12 @@ START_TEST(an_idle_queue_stores_one_row_and_reports_every_period)
     struct api_receipt_handle handle = receive(&w);
     ck_assert_uint_eq(delete_message(&w, &handle), 0);
     advance(7);
-    ck_assert_uint_eq(world_queue(&w)->stats->row_count, 3);
+    /* Each change adds a row with its counts, and an idle row. */
+    ck_assert_uint_eq(world_queue(&w)->stats->row_count, 5);
     ck_assert_uint_eq(read_today(&count), 3);
     ck_assert_uint_eq(count, 30);
     advance(288); /* The queue was idle yesterday, and no row is stored today. */
-    ck_assert_uint_eq(world_queue(&w)->stats->row_count, 3);
+    ck_assert_uint_eq(world_queue(&w)->stats->row_count, 5);
     ck_assert_uint_eq(read_today(&count), 0);
     ck_assert_uint_eq(count, 30 + 1); /* This includes the row at midnight. */
 }
@@ -315,15 +317,16 @@ START_TEST(a_long_shortage_discards_the_oldest_rows_in_memory)
 {
     make_busy();
     set_shortage(_i, true);
-    advance_days(1);
+    advance(DAY_ROWS / 2);
     ck_assert_uint_eq(broker_stats_discarded(w.b), 0);
+    advance(DAY_ROWS / 2);
     advance_days(4);
     ck_assert_uint_gt(broker_stats_discarded(w.b), 0);
     ck_assert_uint_eq(w.file_count, 0);
     set_shortage(_i, false);
     advance_days(3);
     ck_assert_uint_eq(read_day(2).rows, 0);
-    ck_assert_uint_ge(read_day(4).rows, DAY_ROWS / 2);
+    ck_assert_uint_ge(read_day(4).rows, DAY_ROWS / 3);
     ck_assert_uint_eq(read_day(5).rows, DAY_ROWS);
 }
 END_TEST
@@ -388,6 +391,227 @@ START_TEST(deleting_a_queue_deletes_its_statistics_and_ends_a_query)
 }
 END_TEST
 
+/* --- Series --- */
+
+#define HOUR_SECS  3600
+#define MONTH_SECS (30 * 24 * HOUR_SECS)
+
+enum { PUBLISHED = SERIES_LEVELS, FINISHED, FAILED };
+
+static struct stats_series series;
+
+/* Adds a queue to the series, and returns the steps of the longest turn. */
+static uint64_t
+add_queue(const char *name)
+{
+    uint64_t number = state_queue_by_name(w.state, slice_from_text(name))->number;
+    for (uint64_t longest = 0;; world_tick(&w, 1)) {
+        work_start(w.b, WORK_COMMANDS, "test");
+        enum status status = stats_series_add(&series, number);
+        longest = max_u64(longest, work_turn_steps(w.b));
+        work_stop(w.b);
+        if (status == ST_OK)
+            return longest;
+        ck_assert_int_eq(status, ST_AGAIN);
+        world_commit(&w);
+    }
+}
+
+static void
+read_hour(void)
+{
+    stats_series_init(&series, w.b, HOUR_SECS, PERIOD_MS / 1000);
+    (void)add_queue("demo");
+}
+
+/* Returns one character for each step: its value, or "-" for a gap. */
+static const char *
+shown(unsigned value)
+{
+    static char text[SERIES_STEPS_MAX + 1];
+    memset(text, 0, sizeof text);
+    for (uint32_t i = 0; i < series.step_count; i++)
+        text[i] = stats_series_is_gap(&series.steps[i])
+                      ? '-'
+                      : "0123456789+"[min_u64(series.steps[i].values[value], 10)];
+    return text;
+}
+
+static uint64_t
+total(unsigned value)
+{
+    uint64_t sum = 0;
+    for (uint32_t i = 0; i < series.step_count; i++)
+        sum += series.steps[i].values[value];
+    return sum;
+}
+
+/* Lets the lease of one message expire. */
+static void
+fail_delivery(void)
+{
+    (void)receive(&w);
+    for (int i = 0; i < 11; i++) {
+        world_tick(&w, 1000);
+        world_commit(&w);
+    }
+}
+
+START_TEST(a_series_has_the_counts_of_each_step_and_of_the_present)
+{
+    advance(2);
+    for (int i = 0; i < 3; i++)
+        send_text(&w, "one", 0);
+    advance(1);
+    fail_delivery();
+    remove_message();
+    advance(2);
+    send_text(&w, "one", 0);
+    read_hour();
+    ck_assert_str_eq(shown(SERIES_BACKLOG), "-------003223");
+    ck_assert_str_eq(shown(PUBLISHED), "-------003001");
+    ck_assert_str_eq(shown(FINISHED), "-------000100");
+    ck_assert_str_eq(shown(FAILED), "-------000100");
+}
+END_TEST
+
+START_TEST(a_failover_loses_no_count_and_repeats_none)
+{
+    for (int round = 0; round < 3; round++) {
+        send_text(&w, "one", 0);
+        send_text(&w, "two", 0);
+        fail_delivery();
+        remove_message();
+        world_fail_over(&w);
+        advance(round);
+    }
+    read_hour();
+    ck_assert_uint_eq(total(PUBLISHED), 6);
+    ck_assert_uint_eq(total(FINISHED), 3);
+    ck_assert_uint_eq(total(FAILED), 3);
+}
+END_TEST
+
+START_TEST(a_consumer_that_polls_counts_as_a_consumer)
+{
+    world_tick(&w, PERIOD_MS - 30000);
+    (void)receive(&w);
+    world_tick(&w, 30000);
+    advance(1);
+    read_hour();
+    ck_assert_str_eq(shown(SERIES_CONSUMERS), "----------100");
+}
+END_TEST
+
+START_TEST(a_long_step_has_the_highest_backlog_and_the_fewest_consumers)
+{
+    subscribe(&w, 5);
+    advance(13);
+    world_fail_over(&w); /* This disconnects the consumer. */
+    send_text(&w, "one", 0);
+    advance(1);
+    remove_message();
+    subscribe(&w, 6);
+    advance(11);
+    stats_series_init(&series, w.b, 2 * HOUR_SECS, HOUR_SECS);
+    (void)add_queue("demo");
+    ck_assert_str_eq(shown(SERIES_BACKLOG), "010");
+    ck_assert_str_eq(shown(SERIES_CONSUMERS), "101");
+}
+END_TEST
+
+START_TEST(a_time_without_rows_is_a_gap_even_if_another_queue_is_idle)
+{
+    create_queue(&w, "idle");
+    make_busy();
+    advance(3);
+    send_text(&w, "two", 0);
+    world_tick(&w, 5 * PERIOD_MS);
+    advance(2);
+    read_hour();
+    ck_assert_str_eq(shown(PUBLISHED), "--100----1000");
+    (void)add_queue("idle");
+    ck_assert_str_eq(shown(SERIES_BACKLOG), "--111----2222");
+}
+END_TEST
+
+START_TEST(the_row_of_a_long_interval_is_shared_among_its_steps)
+{
+    set_setting(&w, SETTING_STATS_FREQUENCY_SECS, HOUR_SECS);
+    send_many(&w, 3 * API_ENTRIES);
+    advance(12);
+    read_hour();
+    ck_assert_uint_eq(total(PUBLISHED), 3 * API_ENTRIES);
+    for (int i = 0; i < 12; i++) {
+        ck_assert_uint_ge(series.steps[i].values[PUBLISHED], 3 * API_ENTRIES / 12);
+        ck_assert_uint_eq(series.steps[i].values[SERIES_BACKLOG], 3 * API_ENTRIES);
+    }
+}
+END_TEST
+
+START_TEST(the_counts_that_precede_an_import_are_not_traffic)
+{
+    struct record record = {.type = RECORD_LEDGER_ADD, .queue = world_queue(&w)->number};
+    record.ledger = (struct record_ledger){.removed[REMOVED_ACKED] = 1000, .is_imported = 1};
+    batch_apply(w.b, NULL, false, &record);
+    send_text(&w, "one", 0);
+    advance(1);
+    read_hour();
+    ck_assert_uint_eq(total(PUBLISHED), 1);
+    ck_assert_uint_eq(total(FINISHED), 0);
+}
+END_TEST
+
+START_TEST(a_month_is_read_from_the_file_in_bounded_turns)
+{
+    make_busy();
+    for (int day = 0; day < 70; day++) {
+        send_text(&w, "one", 0);
+        advance_days(1);
+    }
+    stats_series_init(&series, w.b, MONTH_SECS, 2 * HOUR_SECS);
+    ck_assert_uint_le(add_queue("demo"), WORK_TURN_STEPS + WORK_TURN_STEPS / 8);
+    ck_assert_uint_eq(total(PUBLISHED), 30);
+    ck_assert_ptr_null(strchr(shown(SERIES_BACKLOG), '-'));
+}
+END_TEST
+
+START_TEST(a_read_of_a_series_ends_with_the_leadership_or_the_queue)
+{
+    uint64_t batch;
+    make_busy();
+    advance_days(2);
+    world_fail_over(&w); /* This disconnects the client, which the deletion would notify. */
+    struct broker *b = w.b;
+    uint64_t number = world_queue(&w)->number;
+    stats_series_init(&series, b, MONTH_SECS, 2 * HOUR_SECS);
+    ck_assert_int_eq(stats_series_add(&series, number), ST_AGAIN);
+    if (_i == 0) {
+        parked_drop(b);
+        ck_assert_int_eq(stats_series_add(&series, number), ST_CLOSED);
+    } else {
+        ck_assert_int_eq(broker_delete_queue(b, slice_from_text("demo"), &batch), ST_OK);
+        ck_assert_int_eq(stats_series_add(&series, number), ST_OK);
+    }
+    ck_assert_uint_eq(b->reads.shares[READ_SCAN].slots, 0);
+    stats_series_fini(&series);
+}
+END_TEST
+
+START_TEST(a_queue_is_empty_for_a_range_only_if_it_was_unused_throughout)
+{
+    advance(2);
+    stats_series_init(&series, w.b, HOUR_SECS, PERIOD_MS / 1000);
+    ck_assert(stats_series_is_empty_for(&series, world_queue(&w)));
+    send_text(&w, "one", 0);
+    remove_message();
+    for (int period = 0; period < 20; period++, advance(1)) {
+        stats_series_init(&series, w.b, HOUR_SECS, PERIOD_MS / 1000);
+        ck_assert_int_eq(stats_series_is_empty_for(&series, world_queue(&w)), period >= 14);
+    }
+}
+END_TEST
+
 Suite *
 suite_stats(void)
 {
@@ -411,6 +635,16 @@ suite_stats(void)
     tcase_add_test(tc, corruption_is_repaired_or_loses_only_its_block);
     tcase_add_test(tc, dropping_a_statistics_segment_recovers_no_messages);
     tcase_add_test(tc, deleting_a_queue_deletes_its_statistics_and_ends_a_query);
+    tcase_add_test(tc, a_series_has_the_counts_of_each_step_and_of_the_present);
+    tcase_add_test(tc, a_failover_loses_no_count_and_repeats_none);
+    tcase_add_test(tc, a_consumer_that_polls_counts_as_a_consumer);
+    tcase_add_test(tc, a_long_step_has_the_highest_backlog_and_the_fewest_consumers);
+    tcase_add_test(tc, a_time_without_rows_is_a_gap_even_if_another_queue_is_idle);
+    tcase_add_test(tc, the_row_of_a_long_interval_is_shared_among_its_steps);
+    tcase_add_test(tc, the_counts_that_precede_an_import_are_not_traffic);
+    tcase_add_test(tc, a_month_is_read_from_the_file_in_bounded_turns);
+    tcase_add_loop_test(tc, a_read_of_a_series_ends_with_the_leadership_or_the_queue, 0, 2);
+    tcase_add_test(tc, a_queue_is_empty_for_a_range_only_if_it_was_unused_throughout);
     suite_add_tcase(suite, tc);
     return suite;
 }
