@@ -1,6 +1,6 @@
 // Charts. Chart.js draws the time charts. The sparklines and bars have no axes, so they are plain SVG.
 import { fillElement, h } from "./dom.js";
-import { MINUTE, SECOND, clock, duration, fineDuration, number, rate } from "./format.js";
+import { DAY, HOUR, MINUTE, SECOND, clock, dayOfMonth, duration, fineDuration, number, rate } from "./format.js";
 // The build adds this file from the system (see configure.ac). It defines the global Chart.
 import "./chart.min.js";
 
@@ -9,7 +9,11 @@ const HEIGHT = 150;
 const MARGIN = { top: 8, right: 16, bottom: 24, left: 50 };
 const MIN_TICK_SPACE = { x: 70, y: 30 };
 
-const TIME_INCREMENTS = [1, 2, 5, 10, 15, 30].map((minutes) => minutes * MINUTE);
+const TIME_INCREMENTS = [
+  ...[1, 2, 5, 10, 15, 30].map((minutes) => minutes * MINUTE),
+  ...[1, 2, 3, 6, 12].map((hours) => hours * HOUR),
+  ...[1, 2, 5, 10].map((days) => days * DAY),
+];
 const MIN_SPAN = 5 * MINUTE;
 // The y axis reaches at least this many messages, so that a few messages do not look like a backlog.
 const MIN_SPARKLINE_SCALE = 20;
@@ -67,13 +71,34 @@ export function sparkline(history) {
 const cssValue = (name) => getComputedStyle(document.documentElement).getPropertyValue(name);
 
 /** Returns the multiples of the smallest increment that leaves room for each label, from min to max. */
-function spacedTicks({ min, max }, increments, maxSteps, origin = 0) {
+function spacedTicks({ min, max }, increments, maxSteps) {
   const increment = increments.find((size) => (max - min) / size <= maxSteps) ?? increments.at(-1);
-  const first = origin + Math.ceil((min - origin) / increment) * increment;
+  const first = Math.ceil(min / increment) * increment;
   return Array.from({ length: Math.floor((max - first) / increment) + 1 }, (_, n) => ({
     value: first + n * increment,
   }));
 }
+
+/** Works like spacedTicks() for round local times, also across a change of daylight saving time. */
+function timeTicks({ min, max }, maxSteps) {
+  const offset = (time) => new Date(time).getTimezoneOffset() * MINUTE;
+  return spacedTicks({ min: min - offset(min), max: max - offset(max) }, TIME_INCREMENTS, maxSteps).map(
+    ({ value }) => ({ value: value + offset(value + offset(value)) }),
+  );
+}
+
+const hourAndMinute = (time) => clock(time).slice(0, "00:00".length);
+const timeLabel = (time) => (hourAndMinute(time) === "00:00" ? dayOfMonth(time) : hourAndMinute(time));
+
+/** A plugin that shades the gaps of a chart, which are pairs of times. */
+const GAP_SHADING = {
+  id: "gaps",
+  beforeDraw({ ctx, chartArea, scales: { x } }, _, { periods = [] }) {
+    ctx.fillStyle = `${cssValue("--faint")}66`;
+    for (const [start, end] of periods.map((times) => times.map((time) => x.getPixelForValue(time))))
+      ctx.fillRect(start, chartArea.top, Math.max(1, end - start), chartArea.height);
+  },
+};
 
 /** Returns the options of an axis. Its size is fixed, so that the plots of neighbouring charts are aligned. */
 function scaleOptions({ min, max, size, ticks, label, padding, hasGrid }) {
@@ -91,11 +116,10 @@ function scaleOptions({ min, max, size, ticks, label, padding, hasGrid }) {
   };
 }
 
-function plotOptions({ series, range, minScale, tick, increments }) {
+function plotOptions({ series, range, minScale, tick, increments, gaps }) {
   const highest = Math.max(minScale, ...series.flatMap(({ values, isHidden }) => (isHidden ? [] : values)));
   const xSteps = ({ chart }) => (chart.width - MARGIN.left - MARGIN.right) / MIN_TICK_SPACE.x;
   const ySteps = (HEIGHT - MARGIN.top - MARGIN.bottom) / MIN_TICK_SPACE.y;
-  const localMidnight = new Date(range[0]).setHours(0, 0, 0, 0);
   return {
     animation: false,
     responsive: false,
@@ -103,14 +127,14 @@ function plotOptions({ series, range, minScale, tick, increments }) {
     events: [],
     parsing: false,
     layout: { autoPadding: false, padding: { top: MARGIN.top, right: MARGIN.right } },
-    plugins: { legend: false, tooltip: false },
+    plugins: { legend: false, tooltip: false, gaps: { periods: gaps } },
     scales: {
       x: scaleOptions({
         min: range[0],
         max: range[1],
         size: { height: MARGIN.bottom },
-        ticks: (scale) => spacedTicks(scale, TIME_INCREMENTS, xSteps(scale), localMidnight),
-        label: (time) => clock(time).slice(0, "00:00".length),
+        ticks: (scale) => timeTicks(scale, xSteps(scale)),
+        label: (time) => timeLabel(time),
         padding: 5,
         hasGrid: false,
       }),
@@ -137,12 +161,13 @@ function pointRadius(values) {
 }
 
 function plotData({ from, step, series }) {
-  const line = ({ color, values, isFilled }, index) => ({
+  const line = ({ color, values, isFilled, endsEarly }, index) => ({
     data: values.map((y, at) => ({ x: from + at * step, y })),
     order: -index, // Later series cover earlier ones.
     borderColor: cssValue(color),
     borderWidth: 1.6,
     borderJoinStyle: "round",
+    segment: endsEarly && { borderDash: ({ p1DataIndex }) => (p1DataIndex === values.length - 1 ? [2, 3] : undefined) },
     fill: isFilled ? "origin" : false,
     backgroundColor: `${cssValue(color)}22`,
     clip: { left: 1, right: 2, top: 0, bottom: 2 }, // A line at zero keeps its full width.
@@ -190,7 +215,8 @@ class TimeChart extends HTMLElement {
   connectedCallback() {
     const canvas = h("canvas", { width: this.clientWidth, height: HEIGHT, "aria-hidden": "true" });
     this.replaceChildren(this.#caption, h("div.plot", canvas, this.#cursor));
-    this.#plot = new Chart(canvas, { type: "line", data: plotData(this.#chart), options: plotOptions(this.#chart) });
+    const [data, options] = [plotData(this.#chart), plotOptions(this.#chart)];
+    this.#plot = new Chart(canvas, { type: "line", data, options, plugins: [GAP_SHADING] });
     this.#resizes.observe(this);
     canvas.onmousemove = (event) => this.#followPointer(event);
     this.onkeydown = (event) => this.#moveCursor(event);
@@ -239,18 +265,20 @@ class TimeChart extends HTMLElement {
   }
 
   #drawCaption() {
-    const { title, from, step, series, format } = this.#chart;
+    const { title, from, step, series, format, when = (at) => clock(from + at * step) } = this.#chart;
     const chosen = this.#chosenIndex();
     const index = chosen ?? series[0].values.findLastIndex((value) => value !== null);
-    const key = ({ label, color, values }) =>
-      h("span.key", { "data-color": color }, `${label} `, h("b", values[index] == null ? "–" : format(values[index])));
+    const key = ({ label, color, values, overall }) => {
+      const [name, value] = (chosen === null && overall) || [label, values[index]];
+      return h("span.key", { "data-color": color }, `${name} `, h("b", value == null ? "–" : format(value)));
+    };
     fillElement(
       this.#caption,
       h("h2", title),
       h(
         "p",
         { "aria-live": this.matches(":focus") && chosen != null && "polite" },
-        chosen != null && h("span.soft", clock(from + chosen * step)),
+        chosen != null && h("span.soft", when(chosen)),
         series.filter(({ isHidden }) => !isHidden).map(key),
       ),
     );
@@ -262,10 +290,13 @@ customElements.define("time-chart", TimeChart);
  * Returns a time chart. Each series is { label, color, values, isFilled, isHidden }, where color names a CSS variable. The values
  * start at the time `from` and are `step` apart, and null marks a step that was not measured. range is the visible time
  * range. format() and tick() format a value for the caption and for the axis, whose ticks are one of `increments` apart.
- * The axis reaches at least minScale. Returns false if the chart would show no value above zero.
+ * The axis reaches at least minScale. Returns false if the chart would show no value above zero, unless showsZero is set.
+ *
+ * The rest is optional. when(index) names the time of a value, and `gaps` are the periods to shade. A series' `overall` is
+ * the [label, value] that the caption shows without a cursor. endsEarly marks its last value as incomplete.
  */
 const timeChart = (chart) =>
-  chart.series.some(({ values, isHidden }) => !isHidden && values.some(Boolean)) &&
+  (chart.showsZero || chart.series.some(({ values, isHidden }) => !isHidden && values.some(Boolean))) &&
   h("time-chart", { source: () => chart, tabindex: 0, role: "group", "aria-label": `Chart: ${chart.title}` });
 
 const DECIMAL_INCREMENTS = Array.from({ length: 11 }, (_, power) => [1, 2, 5].map((n) => n * 10 ** power)).flat();
@@ -369,5 +400,67 @@ export function queueCharts(queue, keepsDead) {
           h("small", `The current leader has measured the rates since ${clock(measured_since_ms)}.`),
       ),
     handlerCharts(rates, minutes),
+  );
+}
+
+/** Returns the period of one step in a reply of "stats history", such as "5 Jan 02:00–02:05". */
+export function stepPeriod({ from_ms, step_ms }, index) {
+  const start = from_ms + index * step_ms;
+  return `${dayOfMonth(start)} ${hourAndMinute(start)}–${hourAndMinute(start + step_ms)}`;
+}
+
+/** Returns the periods without values that follow the first value. */
+function gapsOf({ from_ms, step_ms, steps: { backlog } }) {
+  const gaps = [];
+  for (let index = 1; index < backlog.length; index++) {
+    if (backlog[index] !== null) continue;
+    const start = from_ms + index * step_ms;
+    if (backlog[index - 1] !== null) gaps.push([start, start + step_ms]);
+    else if (gaps.length > 0) gaps.at(-1)[1] += step_ms;
+  }
+  return gaps;
+}
+
+/**
+ * Returns the charts for a reply of "stats history", or false if all values are zero. If the queue's dead letters go to
+ * the queue `holder`, then `held` may be the history of that queue.
+ */
+export function historyCharts(history, holder, held) {
+  const { from_ms, step_ms, steps, totals } = history;
+  const common = {
+    from: from_ms + step_ms / 2,
+    step: step_ms,
+    range: [from_ms, from_ms + steps.backlog.length * step_ms],
+    when: (index) => stepPeriod(history, index),
+    gaps: gapsOf(history),
+    minScale: 4,
+    increments: DECIMAL_INCREMENTS,
+    tick: COMPACT.format,
+    format: number,
+  };
+  const chart = (title, ...series) => timeChart({ ...common, title, series, showsZero: true });
+  const unlessZero = (title, ...series) => timeChart({ ...common, title, series });
+  const level = (label, color, values, extreme = Math.max) => {
+    const overall = [label, extreme(...values.filter((value) => value !== null))];
+    return { label, color, values, overall, isFilled: true };
+  };
+  const sum = (name, label, color) => {
+    const overall = [`${label} in total`, totals[name]];
+    return { label, color, values: steps[name], overall, isFilled: color !== "--ink", endsEarly: true };
+  };
+  const per = step_ms < HOUR ? `${step_ms / MINUTE} minutes` : `${step_ms / HOUR} hours`;
+  return (
+    Object.values(steps).some((values) => values.some(Boolean)) &&
+    h(
+      "div.charts",
+      chart("Backlog", level("Highest", "--accent", steps.backlog)),
+      chart("Consumers", level("Fewest", "--accent", steps.consumers, Math.min)),
+      chart(`Messages per ${per}`, sum("published", "Published", "--ink"), sum("finished", "Finished", "--accent")),
+      unlessZero(`Failed deliveries per ${per}`, sum("failed", "Failed", "--critical")),
+      unlessZero("Dead letters", level("Highest", "--critical", steps.dead)),
+      // A step can end between the two requests.
+      held?.from_ms === from_ms &&
+        unlessZero(`Dead letters in ${holder}`, level("Highest", "--critical", held.steps.backlog)),
+    )
   );
 }

@@ -15,6 +15,7 @@ console_files = \
 	src/console/exchanges.js \
 	src/console/find.js \
 	src/console/format.js \
+	src/console/history.js \
 	src/console/hosts.js \
 	src/console/json.js \
 	src/console/keyboard.js \

@@ -9,6 +9,7 @@ export const MESSAGE_ID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 const NUMBER = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const CLOCK = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 const DATE = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "short" });
+const DAY_OF_MONTH = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short" });
 const PERIOD = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "medium" });
 
 // The browser's clock may be wrong, so ages are calculated from cluster time.
@@ -23,6 +24,7 @@ export const rate = (n) => (n < 100 ? n.toFixed(1) : number(n));
 export const count = (n, one, many = `${one}s`) => `${number(n)} ${Math.round(n) === 1 ? one : many}`;
 export const clock = (time) => CLOCK.format(time);
 export const date = (time) => DATE.format(time);
+export const dayOfMonth = (time) => DAY_OF_MONTH.format(time);
 export const exactDate = (time) => PERIOD.format(time);
 export const period = (from, to) => PERIOD.formatRange(from, to);
 export const ago = (time) => (now() - time < 5 * SECOND ? "just now" : `${duration(now() - time)} ago`);

@@ -27,6 +27,7 @@ import { subscriptionsScreen, topicScreen, topicsScreen } from "./topics.js";
 // routes, "under" names the navigation entry to highlight.
 const ROUTES = [
   { path: "", screen: overviewScreen, title: "Overview", shortcut: "o" },
+  { path: "overview", screen: overviewScreen, under: "" },
   { path: "queues", screen: queuesScreen, title: "Queues", shortcut: "q" },
   { path: "queue", screen: queueScreen, under: "queues" },
   { path: "message", screen: messageScreen, under: "queues" },

@@ -3,6 +3,7 @@ import { actor, describeAction } from "./audit.js";
 import { connection, isLive } from "./connection.js";
 import { h } from "./dom.js";
 import { ago, count, rate, route } from "./format.js";
+import { historySection } from "./history.js";
 import { nodeSummary } from "./nodes.js";
 import { section } from "./parts.js";
 import { problemList } from "./problems.js";
@@ -43,9 +44,10 @@ function leaderChangeItem({ at_ms: at, details: { node, previous, reason } }) {
   return h("li", h("b", `Node ${node}`), ` became the leader ${why}`, h("small", ago(at)));
 }
 
-export function overviewScreen() {
+export function overviewScreen(range) {
   const queues = queueTable({ isBrief: true });
   const problems = problemList();
+  const history = historySection({ address: route("overview"), range });
 
   function view() {
     const { overview } = connection;
@@ -60,6 +62,7 @@ export function overviewScreen() {
         healthSummary(overview, problems),
         tasks.length > 0 && section("Tasks", h("a", { href: route("tasks") }, "All tasks"), taskList(tasks)),
         total.queues === 0 ? noQueues() : section("Queues", h("span.soft", queues.order()), queues.view(overview)),
+        total.queues > 0 && history(),
       ),
       h(
         "div.side",

@@ -8,7 +8,8 @@ import { deleteButton } from "./create.js";
 import { deadLetterFinder, deadLetters, deadText, heldDeadLetters, messageCount } from "./dead-letters.js";
 import { h } from "./dom.js";
 import { bindToExchangeButton } from "./exchanges.js";
-import { count, number, topicName } from "./format.js";
+import { count, number, route, topicName } from "./format.js";
+import { historySection, isRange } from "./history.js";
 import { messageList } from "./messages.js";
 import { outcomeList } from "./outcomes.js";
 import { amount, confirmAction, button, head, localButton, mainButton, section, shownName } from "./parts.js";
@@ -161,10 +162,11 @@ function setupButtons(queue) {
   );
 }
 
-export function queueScreen(name) {
+export function queueScreen(name, range) {
   let addresses;
   // The order of the messages and the charts is chosen once, so that it does not change under the pointer.
-  let startsWithMessages;
+  let startsWithMessages = isRange(range) ? false : undefined;
+  const history = historySection({ queue: name, address: route("queue", name), range });
   const findDeadLetters = deadLetterFinder();
   const problems = queueProblemList();
   const messages = messageList(name);
@@ -215,21 +217,24 @@ export function queueScreen(name) {
     const list = page
       ? messages.view(queue, dead, page)
       : section("Messages", null, h("p.empty", "You need the inspect or manage permission to view messages."));
-    const activity =
-      isUnused(queue) && dead.total === 0
-        ? section(
-            "Connect a client",
-            null,
-            h("div.column", connectionCode(name, queue.kind, addresses, queue.original_name)),
-          )
-        : h("section", queueCharts(queue, !dead.holder));
+    const isInUse = !isUnused(queue) || dead.total > 0;
+    const isNew = queue.ledger.entered === 0;
+    const invitation =
+      !isInUse &&
+      section(
+        "Connect a client",
+        null,
+        h("div.column", connectionCode(name, queue.kind, addresses, queue.original_name)),
+      );
     return h(
       "div.split.queue",
       h(
         "div",
         incident(queue, dead),
         startsWithMessages && list,
-        activity,
+        isNew && invitation,
+        history({ holder: dead.holder, live: isInUse && (() => queueCharts(queue, !dead.holder)) }),
+        !isNew && invitation,
         consumerTable(queue),
         topicsOfQueue(queue),
         schedules.view(),

@@ -1,0 +1,123 @@
+// The history of one queue or of all queues, from "stats history". The range is the last part of the page's address.
+import { ApiError, maySee, runCommand } from "./api.js";
+import { historyCharts, stepPeriod } from "./charts.js";
+import { isLive } from "./connection.js";
+import { h } from "./dom.js";
+import { MINUTE, SECOND, capitalize, clock, count, date, number } from "./format.js";
+import { localButton, queueLink, section } from "./parts.js";
+import { draw } from "./screen.js";
+
+const RANGES = { hour: "hour", day: "24 hours", week: "7 days", month: "30 days" };
+const RELOAD_INTERVAL = MINUTE; // The server reads files for each request.
+const RETRY_INTERVAL = 5 * SECOND;
+
+export const isRange = (text) => Object.hasOwn(RANGES, text);
+
+function summary(history) {
+  const { range, totals, steps } = history;
+  const highest = Math.max(...steps.backlog);
+  const peak = steps.backlog.indexOf(highest);
+  const served = steps.consumers.findLastIndex((value, index) => index <= peak && value > 0);
+  const left = served < 0 ? -1 : steps.consumers.indexOf(0, served);
+  return h(
+    "p",
+    `In the last ${RANGES[range]}, ${count(totals.published, "message was", "messages were")} published, `,
+    `${number(totals.finished)} finished, and ${count(totals.failed, "delivery", "deliveries")} failed.`,
+    highest > 0 && [
+      ` The backlog peaked at ${number(highest)} (${stepPeriod(history, peak)})`,
+      left >= 0 && left <= peak && `, after the last consumer had left (${stepPeriod(history, left)})`,
+      ".",
+    ],
+  );
+}
+
+/** Says which queues a sum covers. */
+function scope({ queues, queue_count: all, complete }) {
+  if (complete) return h("p.soft", all === 1 ? "This key sees one queue." : `The sum of all ${number(all)} queues.`);
+  return h(
+    "details.soft",
+    h("summary", `The sum of the ${queues.length} busiest of ${number(all)} queues`),
+    h(
+      "p",
+      queues.map((name, index) => [index > 0 && ", ", queueLink(name)]),
+    ),
+  );
+}
+
+function notes({ steps, from_ms, step_ms, at_ms }, isSum) {
+  const first = steps.backlog.findIndex((value) => value !== null);
+  return h(
+    "small",
+    first > 0 && `Recorded since ${date(from_ms + first * step_ms)}. `,
+    steps.backlog.includes(null, first) && "Nothing was recorded in the grey periods, for example without a leader. ",
+    isSum && "Dead letters that went to another queue count as backlog. ",
+    `Times are local. Updated at ${clock(at_ms)}.`,
+  );
+}
+
+/**
+ * Returns a function that renders the section. It fetches its own data, so that the rest of the screen never waits for it.
+ * Without `queue`, it shows the sum of all queues. `address` is the page's address without a range.
+ *
+ * The function takes { holder, live }, which are both optional. holder names the queue that receives the dead letters.
+ * live() returns the charts of an additional tab, which is the default.
+ */
+export function historySection({ queue, address, range: chosen }) {
+  if (!isRange(chosen)) chosen = null;
+  let loaded = {};
+  let request = {};
+
+  async function load(range, holder) {
+    const own = (request = { range, holder, nextAt: Infinity });
+    const historyOf = (name) => runCommand("stats/history", { queue: name, range });
+    const result = await Promise.all([historyOf(queue), holder && maySee(holder) && historyOf(holder)]).then(
+      ([history, held]) => ({ range, history, held }),
+      (error) => {
+        if (!(error instanceof ApiError)) throw error;
+        return { ...(loaded.range === range && !error.isRejection && loaded), range, error };
+      },
+    );
+    if (own !== request) return;
+    loaded = result;
+    own.nextAt = performance.now() + (result.error ? RETRY_INTERVAL : RELOAD_INTERVAL);
+    draw();
+  }
+
+  function choose(range) {
+    chosen = range;
+    request = {};
+    history.replaceState(null, "", range ? `${address}/${range}` : address);
+    draw();
+  }
+
+  function stored(range, holder) {
+    const isCurrent = request.range === range && request.holder === holder && performance.now() < request.nextAt;
+    if (!isCurrent && isLive()) load(range, holder);
+    // The previous range remains until the next one arrives, so that the page keeps its height.
+    const { history, held, error } = loaded;
+    if (!history) return h("p.soft", error?.message ?? "Waiting for the cluster.");
+    return [
+      error && h("p.soft", `The history could not be updated. ${error.message}`),
+      summary(history),
+      !queue && scope(history),
+      historyCharts(history, holder, held),
+      notes(history, !queue),
+    ];
+  }
+
+  return ({ holder, live } = {}) => {
+    const shown = chosen ?? (live ? null : "day");
+    const tab = (range) =>
+      localButton(capitalize(range ?? "live"), () => choose(range), {
+        class: null,
+        "aria-pressed": String(range === shown),
+      });
+    const tabs = h(
+      "div.tabs",
+      { role: "group", "aria-label": "Range" },
+      live && tab(null),
+      Object.keys(RANGES).map(tab),
+    );
+    return section("History", tabs, shown ? h("div.past", stored(shown, holder)) : live());
+  };
+}
