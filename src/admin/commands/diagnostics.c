@@ -485,8 +485,11 @@ static void
 get_defaults(const struct command *command, const struct queue *q, uint64_t *ret_values)
 {
     command_default_settings(command, q->name, command_kind_of(command, q), q->tier, ret_values);
-    if (declared_exists(q))
-        declare_apply_defaults(slice_of(NULL, 0), false, ret_values);
+    if (!declared_exists(q))
+        return;
+    declare_apply_defaults(slice_of(NULL, 0), false, ret_values);
+    if (q->settings[SETTING_MAX_PRIORITY] == MAX_PRIORITY_QUORUM) /* Every quorum queue has this. */
+        ret_values[SETTING_MAX_PRIORITY] = MAX_PRIORITY_QUORUM;
 }
 
 void
