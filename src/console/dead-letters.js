@@ -268,8 +268,8 @@ export function deadLetterFinder() {
     const [forwarded] = queue.dead_letters_in ?? [];
     const name = forwarded?.queue ?? sharedQueueOf(queue);
     const found = {
-      total: queue.dead + (forwarded?.count ?? 0),
-      isMinimum: forwarded?.exact === false,
+      total: queue.dead + (forwarded?.count ?? queue.dead_forwarded ?? 0),
+      isMinimum: (forwarded?.exact ?? queue.dead_forwarded_exact) === false,
       holder: name,
       isShared: !forwarded,
       reasons: queue.reasons,

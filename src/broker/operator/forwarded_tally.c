@@ -2,6 +2,7 @@
 #include "broker/operator/forwarded_tally.h"
 
 #include "base/mem.h"
+#include "broker/core/dead_letters.h"
 #include "broker/delivery/forwarded.h"
 #include "queue/message/origin.h"
 #include "queue/work_steps.h"
@@ -56,6 +57,17 @@ forwarded_tally_fini(struct forwarded_tally *t)
     map_fini(&t->counts);
 }
 
+/* Returns the queue in which m has failed, or NULL if it is no dead letter of another queue. */
+static const struct queue *
+failed_in(const struct state *s, const struct message *m)
+{
+    const struct queue *source =
+        m->delivery.source_queue != 0 ? state_queue(s, m->delivery.source_queue) : NULL;
+    if (source != NULL && dead_letters_shared_queue(s, source) == m->queue)
+        return source;
+    return forwarded_is_failure(m) ? origin_queue(m) : NULL;
+}
+
 /* Counts the newest messages of q, unless that was done before. Returns true if those are all. */
 static bool
 examine(struct forwarded_tally *t, const struct queue *q)
@@ -65,7 +77,7 @@ examine(struct forwarded_tally *t, const struct queue *q)
     for (; n != NULL && examined->messages < EXAMINED_MAX && t->state->work_steps < t->end_step;
          n = tree_prev(n), examined->messages++) {
         const struct message *m = CONTAINER_OF(n, struct message, in_ids);
-        const struct queue *origin = forwarded_is_failure(m) ? origin_queue(m) : NULL;
+        const struct queue *origin = failed_in(t->state, m);
         if (origin != NULL)
             count_of(t, q, origin)->messages++;
         q->state->work_steps += WORK_VISIT_STEPS;
@@ -76,9 +88,10 @@ examine(struct forwarded_tally *t, const struct queue *q)
 struct forwarded_holder
 forwarded_tally_count(struct forwarded_tally *t, const struct queue *q)
 {
+    const struct queue *shared = dead_letters_shared_queue(t->state, q);
     if (t->state->work_steps >= t->end_step)
-        return (struct forwarded_holder){.is_exact = !queue_forwards(q)};
-    const struct queue *holder = forwarded_find_holder(q);
+        return (struct forwarded_holder){.is_exact = shared == NULL && !queue_forwards(q)};
+    const struct queue *holder = shared != NULL ? shared : forwarded_find_holder(q);
     if (holder == NULL)
         return (struct forwarded_holder){.is_exact = true};
     bool is_exact = examine(t, holder);

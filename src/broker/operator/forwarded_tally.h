@@ -1,4 +1,5 @@
-/* Counts forwarded dead letters (broker/delivery/forwarded.h) for lists and reports.
+/* Counts forwarded dead letters (broker/delivery/forwarded.h), and those in a shared dead-letter
+ * queue (broker/core/dead_letters.h), for lists and reports.
  *
  * No counter exists for them, and a report cannot wait for the disk. A tally therefore examines the
  * newest resident messages of each holder once, and marks a count that is only a minimum. No
@@ -27,7 +28,8 @@ void forwarded_tally_init(struct forwarded_tally *t, const struct state *s, uint
 /* Frees the counts. */
 void forwarded_tally_fini(struct forwarded_tally *t);
 
-/* Returns the result of forwarded_find_holder(), with the number of q's dead letters in it. */
+/* Returns q's shared dead-letter queue, or else the result of forwarded_find_holder(), with the
+ * number of q's dead letters in it. */
 struct forwarded_holder forwarded_tally_count(struct forwarded_tally *t, const struct queue *q);
 
 #endif

@@ -12,6 +12,7 @@
 #include "broker/delivery/trim.h"
 #include "broker/operator/dead_letter_notes.h"
 #include "broker/operator/forwarded_tally.h"
+#include "diagnostics/report.h"
 #include "queue/message/origin.h"
 #include "queue/work_steps.h"
 
@@ -196,6 +197,10 @@ command_put_holder(const struct command *command,
     forwarded_tally_init(&tally, q->state, WORK_TURN_STEPS);
     const struct forwarded_holder h = forwarded_tally_count(&tally, q);
     forwarded_tally_fini(&tally);
+    if (dead_letters_shared_queue(q->state, q) != NULL) { /* A setting already names the holder. */
+        report_forwarded(w, &h);
+        return;
+    }
     if (h.queue == NULL || !caller_has(command, ACCESS_TO_SEE, h.queue->name))
         return;
     json_array_begin(w, "dead_letters_in");
