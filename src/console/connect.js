@@ -2,7 +2,7 @@
 import { runCommand } from "./api.js";
 import { h } from "./dom.js";
 import { splitHost } from "./format.js";
-import { buttonRow, closeButton, copyButton, localButton } from "./parts.js";
+import { buttonRow, closeButton, codeBlock, localButton } from "./parts.js";
 import { draw, openDialog } from "./screen.js";
 import { CLIENT_NAMES, snippet } from "./snippets.js";
 
@@ -18,13 +18,6 @@ function tab(client) {
   }
   return localButton(client, choose, { class: null, "aria-pressed": String(client === chosen) });
 }
-
-const codeBlock = (label, intro, text) =>
-  h(
-    "div.code",
-    h("div.head", h("p", intro), copyButton("Copy", text, { "aria-label": `Copy the ${label.toLowerCase()}` })),
-    h("pre", { tabindex: 0, role: "region", "aria-label": label }, text),
-  );
 
 const singleNodeNote = (otherUrls) =>
   h(

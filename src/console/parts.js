@@ -4,6 +4,8 @@ import { h } from "./dom.js";
 import { number, route, splitHost, targetParts } from "./format.js";
 import { action, closeDialog, openDialog, showToast } from "./screen.js";
 
+const WORD_MAX = 16;
+
 const MARKS = {
   critical: { label: "Error", shape: "M6 0 12 6 6 12 0 6Z" },
   warn: { label: "Warning", shape: "M6 .8 11.8 11.2H.2Z" },
@@ -31,8 +33,15 @@ export function queueLink(name, original) {
   return h("a", { href: route(...targetParts(name)) }, text);
 }
 
+/** Allows a line break after each separator in a name, and within a word only if that is too long for a phone. */
+const breakable = (name) =>
+  name
+    .split(/(?<=[/._:@-])(?![/._:@-])/)
+    .map((word, index) => [index > 0 && h("wbr"), word.length > WORD_MAX ? word : h("span.word", word)]);
+
 /** Returns the name that the clients of a virtual host use, isolated from the direction of the text around it. */
-export const shownName = (name, original) => (original?.trim() ? h("bdi", original) : name.replace(/[^/]*~/, ""));
+export const shownName = (name, original) =>
+  original?.trim() ? h("bdi", breakable(original)) : breakable(name.replace(/[^/]*~/, ""));
 
 /** Returns a line with the virtual host of a stored name, unless that is the default host. */
 export function hostNote(name) {
@@ -101,6 +110,14 @@ export function copyButton(text, content, attributes) {
   }
   return localButton(text, copy, attributes);
 }
+
+/** Returns a block of code with an introduction and a button that copies it. */
+export const codeBlock = (label, intro, text) =>
+  h(
+    "div.code",
+    h("div.head", h("p", intro), copyButton("Copy", text, { "aria-label": `Copy the ${label.toLowerCase()}` })),
+    h("pre", { tabindex: 0, role: "region", "aria-label": label }, text),
+  );
 
 // --- Forms ---
 

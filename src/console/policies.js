@@ -3,7 +3,7 @@ import { runCommand } from "./api.js";
 import { h } from "./dom.js";
 import { decoded, number, route, splitHost } from "./format.js";
 import { pager } from "./pager.js";
-import { amount, detailList, head, queueLink, section, table } from "./parts.js";
+import { amount, codeBlock, detailList, head, queueLink, section, table } from "./parts.js";
 
 const policyRoute = (name, host, isOperator) => route("policy", name, host, ...(isOperator ? ["operator"] : []));
 const policyLink = (name, ...rest) => h("a", { href: policyRoute(name, ...rest) }, name);
@@ -75,6 +75,19 @@ export function policiesScreen() {
   return { title: "Policies", load: list.load, view };
 }
 
+const shellWord = (text) => (/^[\w./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
+
+/** Returns the command that sets the policy to its current values. */
+function setCommand({ name, pattern, definition, vhost, priority, "apply-to": applyTo }, isOperator) {
+  const words = [
+    ...["holdfastctl", "policy", "set", name, pattern, JSON.stringify(definition), "--apply-to", applyTo],
+    ...(priority !== 0 ? ["--priority", String(priority)] : []),
+    ...(vhost !== "/" ? ["--vhost", vhost] : []),
+    ...(isOperator ? ["--operator"] : []),
+  ];
+  return words.map(shellWord).join(" ");
+}
+
 export function policyScreen(encodedName, encodedHost = "/", kind) {
   const [name, vhost, operator] = [decoded(encodedName), decoded(encodedHost), kind === "operator"];
 
@@ -96,6 +109,11 @@ export function policyScreen(encodedName, encodedHost = "/", kind) {
       ["Priority", String(policy.priority)],
       ["Definition", h("code", JSON.stringify(policy.definition))],
     ]),
+    section(
+      "Correct the policy",
+      null,
+      codeBlock("Command", "Change the values in this command, and run it.", setCommand(policy, operator)),
+    ),
     section(
       "Matches",
       (match_count > matches.length || !complete) &&

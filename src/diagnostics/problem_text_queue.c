@@ -878,7 +878,9 @@ blame_policy(struct problem_text *s, const struct queue *q, struct slice name)
     bytes_printf(&s->cause, " The rule came from the %spolicy '", is_operator ? "operator " : "");
     printable_put_inline(&s->cause, name);
     bytes_put_text(&s->cause, is_user || is_operator ? "'." : "', which no longer exists.");
-    bytes_put_text(&s->next, is_user || is_operator ? "Correct the policy" : "Check the settings");
+    bytes_put_text(&s->next, is_user || is_operator
+                                 ? "Correct the policy with 'holdfastctl policy set'"
+                                 : "Check the settings");
 }
 
 /* Names the command that changes the first of the rules, unless the fault is in the route. */
