@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { after, afterEach, before, describe, it } from "node:test";
 import { closeAll, connect, consume, get, openChannel, publish } from "../e2e/amqp091/support.mjs";
 import { Cluster, until } from "../e2e/lib/harness.mjs";
-import { Tab, WAIT_MS, isFull, launch } from "./browser.mjs";
+import { DESKTOP, PHONE, Tab, WAIT_MS, isFull, launch } from "./browser.mjs";
 import { Queue, runSnippet } from "./clients.mjs";
 
 let cluster, browser, tab, page;
@@ -852,6 +852,7 @@ describe("the console", () => {
     await tab.examineIfFull("policies");
     await tab.link("intake").click();
     await tab.sees("intake queue Applies");
+    await tab.sees(`policy set intake '^intake' '{"max-length":9}' --apply-to all --priority 1 --vhost typo`);
     ctl("queue", "set", "typo~invoices", "message-ttl-ms=unlimited");
     await tab.visit("queue/typo~invoices", "(now unlimited). The rule came from the policy 'short/lived'");
     await tab.button("Change message-ttl-ms, now unlimited").waitFor();
@@ -922,6 +923,79 @@ describe("the console", () => {
     await tab.answer("Delete it with its bindings");
     assert.deepEqual(ctl("exchange", "list", "--prefix", "mall.").exchanges, []);
     await channel.deleteQueue("paid");
+  });
+
+  it("shows the history of a queue and of all queues, with the range in the address", async () => {
+    const queue = newQueue("nightly");
+    await queue.addDeadLetters(2, "no such order");
+    await queue.publish(5);
+    await until(() => ctl("stats", "history", "nightly").totals.failed === 2);
+    await tab.visit("queue/nightly", "Depth Pending");
+    await tab.click("Week");
+    await tab.sees("In the last 7 days, 7 messages were published, 0 finished, and 2 deliveries failed.");
+    assert.match(page.url(), /#\/queue\/nightly\/week$/);
+    await page.reload();
+    await tab.sees(/Backlog Highest [57] Consumers .* per 30 minutes .* Failed in total 2 Dead letters Highest 2/);
+    await tab.examine("history");
+    await tab.visit("overview/month", /In the last 30 days, .* The sum of all \d+ queues/);
+    ctl("queue", "delete", "nightly", "--yes");
+  });
+
+  it("draws a gap in the history as a gap, and names the steps in local time", async (t) => {
+    const values = [null, 9, 9, null, null, 9, 9];
+    await page.route("**/v1/stats/history", async (route) => {
+      const reply = await (await route.fetch()).json();
+      for (const name in reply.steps) reply.steps[name] = values;
+      await route.fulfill({ json: { ...reply, from_ms: Date.UTC(2026, 10, 30, 20), complete: false } });
+    });
+    t.after(() => page.unrouteAll({ behavior: "ignoreErrors" }));
+    await tab.visit("overview/hour", /peaked at 9 \(1 Dec 01:35–01:40\).* busiest of .* Nothing was recorded/);
+    const chart = page.getByRole("group", { name: "Chart: Backlog" });
+    for (let presses = 0; presses < 2; presses++) await chart.press("ArrowLeft");
+    await tab.sees("Backlog 1 Dec 01:50–01:55 Highest –");
+    const drawn = await chart.locator("canvas").evaluate((canvas) => {
+      const { data, options } = Chart.getChart(canvas);
+      return [data.datasets[0].data.map(({ y }) => y), options.plugins.gaps.periods.map(([from, to]) => to - from)];
+    });
+    assert.deepEqual(drawn, [values, [10 * 60000]]);
+    await chart.blur();
+  });
+
+  it("agrees in the list and on the page on the dead letters in a dead-letter queue", async () => {
+    const names = ["checkout", "refunds", "sqs-failed"];
+    newQueue("sqs-failed");
+    await newQueue("checkout", "dead-letter-queue=sqs-failed").addDeadLetters(3, "declined");
+    await newQueue("refunds", "dead-letter-queue=sqs-failed").addDeadLetters(1, "declined");
+    for (const list of ["queues", "queues/all"]) await tab.visit(list, / checkout (0 )+3 /);
+    await tab.visit("queue/checkout/day", /Dead 3 .* Dead letters in sqs-failed Highest 4/);
+    for (const name of names) ctl("queue", "delete", name, "--yes");
+  });
+
+  it("breaks a name only between its words, and omits the max-priority of a quorum queue", async (t) => {
+    t.after(closeAll);
+    const name = "notifications.transactional_emails-international";
+    const channel = await openChannel(await connect(served.amqp));
+    await channel.assertQueue(name, { arguments: { "x-queue-type": "quorum" } });
+    await tab.visit("queues", name);
+    await page.setViewportSize(PHONE);
+    const brokenWords = await tab.link(name).evaluate((link) => {
+      const texts = document.createTreeWalker(link, NodeFilter.SHOW_TEXT);
+      const broken = [];
+      while (texts.nextNode()) {
+        for (const { 0: word, index } of texts.currentNode.data.matchAll(/[a-z]+/g)) {
+          const range = new Range();
+          range.setStart(texts.currentNode, index);
+          range.setEnd(texts.currentNode, index + word.length);
+          if (range.getClientRects().length > 1) broken.push(word);
+        }
+      }
+      return broken;
+    });
+    await page.setViewportSize(DESKTOP);
+    assert.deepEqual(brokenWords, []);
+    await tab.visit(`queue/${name}`, "Settings");
+    assert.doesNotMatch(await tab.text(), /max-priority/);
+    await channel.deleteQueue(name);
   });
 
   it("shows the tags of a queue as text", async () => {
