@@ -81,7 +81,8 @@ function spacedTicks({ min, max }, increments, maxSteps) {
 
 /** Works like spacedTicks() for round local times, also across a change of daylight saving time. */
 function timeTicks({ min, max }, maxSteps) {
-  const offset = (time) => new Date(time).getTimezoneOffset() * MINUTE;
+  // A short axis keeps one offset, because its local times could otherwise run backwards.
+  const offset = (time) => new Date(max - min < 2 * HOUR ? min : time).getTimezoneOffset() * MINUTE;
   return spacedTicks({ min: min - offset(min), max: max - offset(max) }, TIME_INCREMENTS, maxSteps).map(
     ({ value }) => ({ value: value + offset(value + offset(value)) }),
   );
@@ -458,9 +459,10 @@ export function historyCharts(history, holder, held) {
       chart(`Messages per ${per}`, sum("published", "Published", "--ink"), sum("finished", "Finished", "--accent")),
       unlessZero(`Failed deliveries per ${per}`, sum("failed", "Failed", "--critical")),
       unlessZero("Dead letters", level("Highest", "--critical", steps.dead)),
-      // A step can end between the two requests.
-      held?.from_ms === from_ms &&
-        unlessZero(`Dead letters in ${holder}`, level("Highest", "--critical", held.steps.backlog)),
+      // The holder of a delay queue is a work queue. A step can also end between the two requests.
+      totals.failed > 0 &&
+        held?.from_ms === from_ms &&
+        unlessZero(`Backlog of the dead-letter queue ${holder}`, level("Highest", "--critical", held.steps.backlog)),
     )
   );
 }

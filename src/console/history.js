@@ -4,8 +4,8 @@ import { historyCharts, stepPeriod } from "./charts.js";
 import { isLive } from "./connection.js";
 import { h } from "./dom.js";
 import { MINUTE, SECOND, capitalize, clock, count, date, number } from "./format.js";
-import { localButton, queueLink, section } from "./parts.js";
-import { draw } from "./screen.js";
+import { buttonRow, closeButton, localButton, queueLink, section } from "./parts.js";
+import { draw, openDialog } from "./screen.js";
 
 const RANGES = { hour: "hour", day: "24 hours", week: "7 days", month: "30 days" };
 const RELOAD_INTERVAL = MINUTE; // The server reads files for each request.
@@ -13,34 +13,30 @@ const RETRY_INTERVAL = 5 * SECOND;
 
 export const isRange = (text) => Object.hasOwn(RANGES, text);
 
-function summary(history) {
+/** A sum adds the peaks of its queues, which need not coincide, so it gets no sentence about a peak. */
+function summary(history, isSum) {
   const { range, totals, steps } = history;
   const highest = Math.max(...steps.backlog);
-  const peak = steps.backlog.indexOf(highest);
-  const served = steps.consumers.findLastIndex((value, index) => index <= peak && value > 0);
-  const left = served < 0 ? -1 : steps.consumers.indexOf(0, served);
   return h(
     "p",
     `In the last ${RANGES[range]}, ${count(totals.published, "message was", "messages were")} published, `,
     `${number(totals.finished)} finished, and ${count(totals.failed, "delivery", "deliveries")} failed.`,
-    highest > 0 && [
-      ` The backlog peaked at ${number(highest)} (${stepPeriod(history, peak)})`,
-      left >= 0 && left <= peak && `, after the last consumer had left (${stepPeriod(history, left)})`,
-      ".",
-    ],
+    !isSum &&
+      highest > 0 &&
+      ` The backlog peaked at ${number(highest)} (${stepPeriod(history, steps.backlog.indexOf(highest))}).`,
   );
 }
 
 /** Says which queues a sum covers. */
 function scope({ queues, queue_count: all, complete }) {
-  if (complete) return h("p.soft", all === 1 ? "This key sees one queue." : `The sum of all ${number(all)} queues.`);
+  if (complete) return h("p.soft", all === 1 ? "There is one queue." : `The sum of all ${number(all)} queues.`);
+  const title = `The ${queues.length} busiest queues`;
+  const names = () => queues.map((name, index) => [index > 0 && ", ", queueLink(name)]);
+  const show = () => openDialog({ title, view: () => [h("p", names()), buttonRow(closeButton("Close"))] });
   return h(
-    "details.soft",
-    h("summary", `The sum of the ${queues.length} busiest of ${number(all)} queues`),
-    h(
-      "p",
-      queues.map((name, index) => [index > 0 && ", ", queueLink(name)]),
-    ),
+    "p.soft",
+    `The sum of the ${queues.length} busiest of ${number(all)} queues. `,
+    localButton("Show which", show, { class: "link accent" }),
   );
 }
 
@@ -50,6 +46,7 @@ function notes({ steps, from_ms, step_ms, at_ms }, isSum) {
     "small",
     first > 0 && `Recorded since ${date(from_ms + first * step_ms)}. `,
     steps.backlog.includes(null, first) && "Nothing was recorded in the grey periods, for example without a leader. ",
+    isSum && "Each step adds up the highest or lowest values of the queues. ",
     isSum && "Dead letters that went to another queue count as backlog. ",
     `Times are local. Updated at ${clock(at_ms)}.`,
   );
@@ -70,7 +67,8 @@ export function historySection({ queue, address, range: chosen }) {
   async function load(range, holder) {
     const own = (request = { range, holder, nextAt: Infinity });
     const historyOf = (name) => runCommand("stats/history", { queue: name, range });
-    const result = await Promise.all([historyOf(queue), holder && maySee(holder) && historyOf(holder)]).then(
+    const ofHolder = holder && maySee(holder) && historyOf(holder).catch(() => null);
+    const result = await Promise.all([historyOf(queue), ofHolder]).then(
       ([history, held]) => ({ range, history, held }),
       (error) => {
         if (!(error instanceof ApiError)) throw error;
@@ -95,10 +93,11 @@ export function historySection({ queue, address, range: chosen }) {
     if (!isCurrent && isLive()) load(range, holder);
     // The previous range remains until the next one arrives, so that the page keeps its height.
     const { history, held, error } = loaded;
-    if (!history) return h("p.soft", error?.message ?? "Waiting for the cluster.");
+    if (!history || (history.range !== range && !isLive()))
+      return h("p.soft", error?.message ?? "Waiting for the cluster.");
     return [
       error && h("p.soft", `The history could not be updated. ${error.message}`),
-      summary(history),
+      summary(history, !queue),
       !queue && scope(history),
       historyCharts(history, holder, held),
       notes(history, !queue),

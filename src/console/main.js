@@ -11,7 +11,7 @@ import { startKeyboard } from "./keyboard.js";
 import { messageScreen } from "./message.js";
 import { failedNodes, nodesScreen } from "./nodes.js";
 import { overviewScreen } from "./overview.js";
-import { localButton, mark } from "./parts.js";
+import { breakable, localButton, mark } from "./parts.js";
 import { policyScreen } from "./policies.js";
 import { announceProblems } from "./problems.js";
 import { queueScreen } from "./queue.js";
@@ -69,9 +69,6 @@ function banner() {
   }
   return failedNodes() ?? [];
 }
-
-/** Allows a line break after each slash and dot. */
-const breakable = (name) => name.split(/(?<=[/.])/).map((part) => [part, h("wbr")]);
 
 function drawFrame() {
   const here = currentRoute();

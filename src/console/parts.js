@@ -33,10 +33,10 @@ export function queueLink(name, original) {
   return h("a", { href: route(...targetParts(name)) }, text);
 }
 
-/** Allows a line break after each separator in a name, and within a word only if that is too long for a phone. */
-const breakable = (name) =>
+/** Allows a line break between the words of a name, and within a word only if that is too long for a phone. */
+export const breakable = (name) =>
   name
-    .split(/(?<=[/._:@-])(?![/._:@-])/)
+    .split(/(?<=[/._:@-])(?![/._:@-])|(?<=[a-z])(?=[A-Z][a-z])/)
     .map((word, index) => [index > 0 && h("wbr"), word.length > WORD_MAX ? word : h("span.word", word)]);
 
 /** Returns the name that the clients of a virtual host use, isolated from the direction of the text around it. */

@@ -79,13 +79,15 @@ const shellWord = (text) => (/^[\w./-]+$/.test(text) ? text : `'${text.replaceAl
 
 /** Returns the command that sets the policy to its current values. */
 function setCommand({ name, pattern, definition, vhost, priority, "apply-to": applyTo }, isOperator) {
-  const words = [
-    ...["holdfastctl", "policy", "set", name, pattern, JSON.stringify(definition), "--apply-to", applyTo],
+  const args = [name, pattern, JSON.stringify(definition)];
+  const options = [
+    ...["--apply-to", applyTo],
     ...(priority !== 0 ? ["--priority", String(priority)] : []),
     ...(vhost !== "/" ? ["--vhost", vhost] : []),
     ...(isOperator ? ["--operator"] : []),
   ];
-  return words.map(shellWord).join(" ");
+  const words = args.some((arg) => arg.startsWith("-")) ? [...options, "--", ...args] : [...args, ...options];
+  return ["holdfastctl", "policy", "set", ...words].map(shellWord).join(" ");
 }
 
 export function policyScreen(encodedName, encodedHost = "/", kind) {

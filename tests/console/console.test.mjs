@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, it } from "node:test";
 import { closeAll, connect, consume, get, openChannel, publish } from "../e2e/amqp091/support.mjs";
-import { Cluster, until } from "../e2e/lib/harness.mjs";
+import { Cluster, printed, until } from "../e2e/lib/harness.mjs";
 import { DESKTOP, PHONE, Tab, WAIT_MS, isFull, launch } from "./browser.mjs";
 import { Queue, runSnippet } from "./clients.mjs";
 
@@ -933,6 +933,7 @@ describe("the console", () => {
     await tab.visit("queue/nightly", "Depth Pending");
     await tab.click("Week");
     await tab.sees("In the last 7 days, 7 messages were published, 0 finished, and 2 deliveries failed.");
+    await tab.sees(/The backlog peaked at [57] \(\d+ \w+ \d\d:[03]0–\d\d:[03]0\)/);
     assert.match(page.url(), /#\/queue\/nightly\/week$/);
     await page.reload();
     await tab.sees(/Backlog Highest [57] Consumers .* per 30 minutes .* Failed in total 2 Dead letters Highest 2/);
@@ -949,7 +950,10 @@ describe("the console", () => {
       await route.fulfill({ json: { ...reply, from_ms: Date.UTC(2026, 10, 30, 20), complete: false } });
     });
     t.after(() => page.unrouteAll({ behavior: "ignoreErrors" }));
-    await tab.visit("overview/hour", /peaked at 9 \(1 Dec 01:35–01:40\).* busiest of .* Nothing was recorded/);
+    await tab.visit("overview/hour", /busiest of .* Nothing was recorded/);
+    await tab.click("Show which");
+    await tab.sees(/^The \d+ busiest queues \w/);
+    await tab.answer("Close");
     const chart = page.getByRole("group", { name: "Chart: Backlog" });
     for (let presses = 0; presses < 2; presses++) await chart.press("ArrowLeft");
     await tab.sees("Backlog 1 Dec 01:50–01:55 Highest –");
@@ -967,7 +971,9 @@ describe("the console", () => {
     await newQueue("checkout", "dead-letter-queue=sqs-failed").addDeadLetters(3, "declined");
     await newQueue("refunds", "dead-letter-queue=sqs-failed").addDeadLetters(1, "declined");
     for (const list of ["queues", "queues/all"]) await tab.visit(list, / checkout (0 )+3 /);
-    await tab.visit("queue/checkout/day", /Dead 3 .* Dead letters in sqs-failed Highest 4/);
+    await until(() => ctl("stats", "history", "checkout").totals.failed === 3);
+    await tab.visit("queue/checkout/day", /Dead 3 .* Backlog of the dead-letter queue sqs-failed Highest 4/);
+    assert.match(printed("queue", "show", "checkout", "--socket", served.socket), /in the queue sqs-failed: 3;/);
     for (const name of names) ctl("queue", "delete", name, "--yes");
   });
 

@@ -187,6 +187,18 @@ command_redrive_forwarded(struct command *command, const struct queue *q, const 
     command_reply_start(command, holder, &spec, broker_start_task(b, holder, &spec));
 }
 
+static void
+put_holders(struct json_writer *w, const struct forwarded_holder *h)
+{
+    json_array_begin(w, "dead_letters_in");
+    json_object_begin(w, NULL);
+    json_put_string(w, "queue", h->queue->name);
+    json_put_u64(w, "count", h->count);
+    json_put_bool(w, "exact", h->is_exact);
+    json_object_end(w);
+    json_array_end(w);
+}
+
 void
 command_put_holder(const struct command *command,
                    struct json_writer *w,
@@ -197,19 +209,13 @@ command_put_holder(const struct command *command,
     forwarded_tally_init(&tally, q->state, WORK_TURN_STEPS);
     const struct forwarded_holder h = forwarded_tally_count(&tally, q);
     forwarded_tally_fini(&tally);
-    if (dead_letters_shared_queue(q->state, q) != NULL) { /* A setting already names the holder. */
+    /* A setting names a shared dead-letter queue to everybody who may see q. */
+    if (dead_letters_shared_queue(q->state, q) != NULL)
         report_forwarded(w, &h);
+    else if (h.queue != NULL && caller_has(command, ACCESS_TO_SEE, h.queue->name))
+        put_holders(w, &h);
+    else
         return;
-    }
-    if (h.queue == NULL || !caller_has(command, ACCESS_TO_SEE, h.queue->name))
-        return;
-    json_array_begin(w, "dead_letters_in");
-    json_object_begin(w, NULL);
-    json_put_string(w, "queue", h.queue->name);
-    json_put_u64(w, "count", h.count);
-    json_put_bool(w, "exact", h.is_exact);
-    json_object_end(w);
-    json_array_end(w);
     if (text != NULL && (h.count > 0 || !h.is_exact))
         bytes_printf(text, "\ndead letters in the queue %s: %s%llu; see 'dlq groups %s'",
                      h.queue->name, h.is_exact ? "" : "at least ", (unsigned long long)h.count,

@@ -35,7 +35,7 @@ command_redrive_forwarded(struct command *command, const struct queue *q, const 
 
 /* Writes the member "dead_letters_in" if q has a visible holder in the ordinary case. Also appends a
  * line to `text`, unless that is NULL or the holder has no dead letters of q. For a shared
- * dead-letter queue, only calls report_forwarded(). */
+ * dead-letter queue, the members are those of report_forwarded(). */
 void command_put_holder(const struct command *command,
                         struct json_writer *w,
                         struct bytes *text,
