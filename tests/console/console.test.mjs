@@ -193,7 +193,7 @@ describe("the console", () => {
     await tab.click("Next page");
     await tab.sees("reader17@");
     await tab.fill({ "Id, key": "reader9@" });
-    await tab.sees(/Deliveries \S+ digest-en \S+reader9@\S+ 0 Depth/);
+    await tab.sees(/Deliveries \S+ digest-en \S+reader9@\S+ 0 History/);
     await tab.click(/^End consumer/);
     await tab.answer("End it and requeue 3");
     await until(() => consumer.closeCode);
@@ -280,7 +280,7 @@ describe("the console", () => {
       assert.equal(queue.show().dead_letter, 26);
 
       await tab.click("Gone");
-      await tab.sees(/Deliveries \S+ Gone message 0 1 Depth/);
+      await tab.sees(/Deliveries \S+ Gone message 0 1 History/);
       await tab.link("message 0").click();
       await tab.click("Delete 1");
       await tab.answer("Delete 1");

@@ -57,7 +57,7 @@ test("a subscription's dead letters are counted once in the sum", { timeout: 600
   const topic = await t.pair("feed");
   await t.json(`topic create other`);
   await t.refused(7, /topic/, "stats history other");
-  const key = await t.withKey("feeder", "feed*:publish,consume,monitor");
+  const key = await t.withKey("feed-key", "feed*:publish,consume,monitor");
   t.made[topic] = t.made.feed = { logins: { publisher: key.login, subscriber: key.login } };
   await t.publish(topic, bodies(2));
   await t.consume("feed", 2, { ack: 0 });
