@@ -177,15 +177,15 @@ stats_add_row(struct broker *b, struct queue *q, const struct record *row)
     add(b, row, false);
 }
 
-/* Drops the queue's oldest statistics segment if all its rows have expired. */
+/* Drops the queue's oldest statistics segment if all its rows have expired. That schedules a
+ * dispatch, so an idle queue becomes active. */
 static void
-drop_expired(struct broker *b, struct leader_queue *lq)
+drop_expired(struct broker *b, const struct queue *q)
 {
-    const struct queue *q = lq->queue;
     const struct backlog_segment *g = backlog_stats_after(q, 0);
     if (g != NULL &&
         g->max_retained_ms / STATS_DAY_MS < min_u64(q->stats->first_day, q->usage->first_day))
-        (void)pager_drop_segments(b, lq, &g->id, 1, REMOVED_EXPIRED);
+        (void)pager_drop_segments(b, leader_queue_use(q), &g->id, 1, REMOVED_EXPIRED);
 }
 
 /* Expires the days that are older than the retention period. */
@@ -295,7 +295,7 @@ stats_row(struct broker *b, struct leader_queue *lq)
     if (!is_repetition(lq->queue, stored.columns, false))
         stats_add_row(b, lq->queue, &record);
     trim(b, lq, false);
-    drop_expired(b, lq);
+    drop_expired(b, lq->queue);
     schedule(b, lq, TIMER_STATS, SETTING_STATS_FREQUENCY_SECS);
 }
 
