@@ -168,12 +168,12 @@ min_entered_ms(const struct backlog_segment *g)
     return excess_u64(uuid7_ms(&g->min_id), 2 * LIMIT_ID_AHEAD_MS);
 }
 
-/* The wait of a message that was requeued began before its ready time. */
+/* The wait of a message that was requeued began before its ready time. The front's ready time is
+ * only a lower bound, so the first message may belong to any period of the segment. */
 uint64_t
 earlier_ttl_front_end_ms(const struct queue *q, const struct backlog_segment *g)
 {
-    const struct ttl_range range =
-        range_of(q, min_entered_ms(g), min_u64(g->front.ready_ms, g->max_retained_ms));
+    const struct ttl_range range = range_of(q, min_entered_ms(g), g->max_retained_ms);
     return end_of(min_u64(g->front.ready_ms, g->min_retained_ms), range.min_ms);
 }
 
