@@ -932,14 +932,17 @@ page_in_step(struct broker *b, struct leader_queue *lq)
      * completes. */
     bool continues = s.has_progress || (s.in->has_more_keys && free_fetch(&s) != NULL);
     uint64_t delivered = s.q->totals.delivered;
+    bool was_trimming = lq->pager.is_trimming;
     deliver(&s, is_reading || continues || awaits_room(&s));
     s.in->is_stepping = false;
     work_charge(b, WORK_VISIT_STEPS * s.visits);
     uint64_t margin = (s.window.high_bytes - s.window.low_bytes) / pager_average_bytes(s.q);
     lq->pager.check_at_delivered = delivered + max_u64(margin / 2, 1);
     uint64_t pause_ms = list_is_empty(&lq->pager.polls) ? CHECK_EVERY_MS : BLOCKED_MS;
+    /* page_in_on_demand() has ignored what deliver() asked for, including the needs of trimming. */
     continues = continues || s.q->totals.delivered != delivered ||
-                (!s.is_starved && pager_is_starved(b, lq));
+                (!s.is_starved && pager_is_starved(b, lq)) ||
+                (!was_trimming && lq->pager.is_trimming);
     /* Receive requests and drains wait for the end of the search as they do for a page-in. */
     if (keys_search_is_interrupted(s.q)) {
         (void)waiting_ready(s.q, s.now_ms);
