@@ -27,6 +27,9 @@
 #define HELD_MAX          256 /* A further full route makes all new dead letters wait. */
 /* The pause for a full destination doubles up to this time. */
 #define PAUSE_MAX_MS      256
+/* The pause for a read or a commit stays shorter, so that the forwarding still counts as running. A
+ * cursor that has reached it is waiting for something. */
+#define BUSY_MAX_MS       (PAUSE_MAX_MS / 2)
 /* A pass that only skips pauses between its reads, so that other scans of the tenant get a slot. */
 #define YIELD_MS          2
 /* Skipped dead letters are tried again after this time, plus RETRY_MESSAGE_MS for each. */
@@ -67,7 +70,8 @@ struct attempt {
     struct forward_cursor *cursor;
     struct uuid id;
     enum successor_verdict verdict;
-    bool is_end; /* True if the cursor has finished its pass. */
+    bool is_end;  /* True if the cursor has finished its pass. */
+    bool is_busy; /* True if it waits for a read or a commit, and not for a destination. */
     struct successor successor;
 };
 
@@ -163,7 +167,7 @@ forward_after_repair(struct broker *b)
         /* A pass that waits for a read can still time out before it reads again. A route that waits
          * for space needs no retry. */
         bool is_waiting = lq->forward.forwarder != NULL && lq->forward.forwarder->held_count == 0 &&
-                          !forward_is_running(lq);
+                          lq->forward.forwarder->main.pause_ms >= BUSY_MAX_MS;
         if (is_waiting || timer_is_set(queue_timer_peek(lq, TIMER_FORWARD_RETRY)))
             retry_after(b, lq, REPAIRED_MS);
     }
@@ -368,6 +372,7 @@ search_pass(struct attempt *a)
         retry_later(a->b, a->lq);
     } else if (status != ST_OK) {
         a->verdict = SUCCESSOR_WAITS;
+        a->is_busy = status == ST_AGAIN;
     } else if (!progress.is_end) {
         c->seen = progress.seen;
         if (!range.is_resident_only && !leaves(a))
@@ -384,6 +389,9 @@ back_off(struct attempt *a)
     bool is_shared = a->verdict == SUCCESSOR_FULL && a->lq->queue->counts.paged_dead > 0;
     uint64_t max_ms =
         PAUSE_MAX_MS * (is_shared ? max_u64(a->lq->forward.forwarder->held_count, 1) : 1);
+    /* A route that is already stuck must not count as running during the reads of its polls. */
+    if (a->is_busy && a->cursor->pause_ms <= BUSY_MAX_MS)
+        max_ms = BUSY_MAX_MS;
     a->cursor->pause_ms = clamp_u64(2 * a->cursor->pause_ms, 1, max_ms);
     a->cursor->due_ms = a->b->clock.time_ms + a->cursor->pause_ms;
 }
@@ -428,7 +436,8 @@ forward_next(struct broker *b, struct leader_queue *lq, struct forward_cursor *c
     struct forwarder *f = lq->forward.forwarder;
     struct attempt a = {.b = b, .lq = lq, .cursor = c, .verdict = SUCCESSOR_NONE};
     work_charge(b, WORK_VISIT_STEPS + f->held_count);
-    if (commit_window_is_full(b, &b->pager.in_window, UNCOMMITTED_BYTES))
+    a.is_busy = commit_window_is_full(b, &b->pager.in_window, UNCOMMITTED_BYTES);
+    if (a.is_busy)
         a.verdict = SUCCESSOR_WAITS;
     else if (c == &f->main && f->pass != PASS_BACKLOG && f->done_bytes < f->listed.size)
         search_list(&a);

@@ -59,7 +59,8 @@ bool forward_has_lasting_head(const struct queue *q);
 bool forward_is_delay_queue(const struct queue *q);
 /* Frees lq->forward.forwarder. */
 void forward_queue_fini(struct leader_queue *lq);
-/* Returns true if the queue has dead letters to try whose destinations have not been full for long. */
+/* Returns true if the queue has dead letters to try whose destinations have not been full for long.
+ * A wait for a read or a commit counts as running. */
 bool forward_is_running(const struct leader_queue *lq);
 /* Ends the pauses of the queue's waiting dead letters. */
 void forward_try_again(struct broker *b, struct leader_queue *lq);
