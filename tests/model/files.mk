@@ -49,7 +49,7 @@ tests_model_holdfast_model_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=now_monotonic_ms,--wrap=now_monotonic_us,--wrap=node_now_ms,--wrap=node_wall_ms \
 	-Wl,--wrap=RAND_bytes,--wrap=broker_set_access,--wrap=control_dispatcher,--wrap=successor_publish,--wrap=clock_message_id \
 	-Wl,--wrap=replica_broker,--wrap=replica_state,--wrap=replica_get_status,--wrap=replica_lead_count \
-	-Wl,--wrap=replica_accepts_commands,--wrap=replica_is_transferring,--wrap=replica_batch_status \
+	-Wl,--wrap=replica_accepts_commands,--wrap=replica_is_transferring,--wrap=replica_batch_status,--wrap=replica_history_id \
 	-Wl,--wrap=diagnostics_monitor,--wrap=monitor_move_advanced,--wrap=fence_postpones \
 	-Wl,--wrap=message_move,--wrap=ledger_add,--wrap=queue_delete,--wrap=task_set,--wrap=import_message \
 	-Wl,--wrap=backlog_page_out,--wrap=backlog_page_in,--wrap=backlog_drop,--wrap=backlog_delete_message \
