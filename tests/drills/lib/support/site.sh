@@ -19,7 +19,8 @@ finish() {
     umount --lazy "$work" || true
     rmdir "$work" || true
 }
-# prepare_site: restarts the drill in private namespaces, and creates the network and the directory $work.
+# prepare_site [ARGUMENT...]: restarts the drill with these arguments in private namespaces, and creates the network
+# and the directory $work.
 prepare_site() {
     if [[ -z ${DRILL_OWN_NETWORK:-} ]]; then
         ((EUID == 0)) || skip "needs root"
@@ -28,7 +29,7 @@ prepare_site() {
         done
         grep -qw overlay /proc/filesystems || skip "there is no overlayfs"
         unshare --mount --net --pid --cgroup --fork true 2>/dev/null || skip "there are no namespaces here"
-        DRILL_OWN_NETWORK=1 exec unshare --mount --net "$0"
+        DRILL_OWN_NETWORK=1 exec unshare --mount --net "$0" "$@"
     fi
 
     cgroup=$(findmnt --noheadings --first-only --types cgroup2 --output TARGET) || skip "there is no cgroup v2"
@@ -51,7 +52,7 @@ prepare_site() {
     ip link set lan up
 }
 
-# run_scenario FILE: runs a script that uses site.mjs.
+# run_scenario FILE [ARGUMENT...]: runs a script that uses site.mjs.
 run_scenario() {
-    AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED=true node "$1" "$work" "$cgroup"
+    AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED=true node "$1" "$work" "$cgroup" "${@:2}"
 }
