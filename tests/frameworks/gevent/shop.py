@@ -15,6 +15,13 @@ def query(request):
 
 database = {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}
 apps = ["django.contrib.auth", "django.contrib.contenttypes"]  # their models create a connection at startup
-settings.configure(ROOT_URLCONF=__name__, ALLOWED_HOSTS=["*"], DATABASES={"default": database}, INSTALLED_APPS=apps)
+middleware = ["django.middleware.csrf.CsrfViewMiddleware"]  # as in a new project
+settings.configure(
+    ROOT_URLCONF=__name__,
+    ALLOWED_HOSTS=["*"],
+    DATABASES={"default": database},
+    INSTALLED_APPS=apps,
+    MIDDLEWARE=middleware,
+)
 urlpatterns = [path("signups", sign_up), path("query", query)]
 application = get_wsgi_application()
