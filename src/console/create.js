@@ -50,7 +50,7 @@ export function openNewSubscriptionDialog(topic) {
 }
 
 /** Returns a delete button that requires confirmation. contents describes the data that will be lost, and delayed is
- * the number of messages in delayed exchanges that may need the object. */
+ * the number of delayed messages that may need the object. */
 export function deleteButton(kind, name, contents, delayed = 0) {
   const confirmation = {
     title: `Delete the ${kind} ${name}?`,

@@ -92,6 +92,13 @@ queue_forwards(const struct queue *q)
     return q->metadata != NULL && forward_target_get(q->name, blob_slice(q->metadata), &target);
 }
 
+bool
+queue_has_ttl(const struct queue *q)
+{
+    return q->counts.with_ttl > 0 || q->settings[SETTING_MESSAGE_TTL_MS] != SETTING_NO_LIMIT ||
+           q->earlier_ttl_until_ms != 0;
+}
+
 uint64_t
 queue_delivery_limit(const struct queue *q)
 {

@@ -2,6 +2,7 @@
 #include "queue/senders.h"
 
 #include "base/minmax.h"
+#include "filter/bindings.h"
 #include "queue/forward_fields.h"
 #include "queue/topic/holding.h"
 #include "queue/topic/subscription.h"
@@ -9,6 +10,10 @@
 
 #define BY_KEY_HASH  2   /* The hash of the queues that forward by key. All other hashes are odd. */
 #define UPSTREAM_MAX 256 /* The topics that a search for the senders of a queue examines. */
+
+#define FORWARDERS_MAX  4096 /* The forwarders that a search for delayed messages visits. */
+#define QUICK_EMPTY_MAX 16   /* The empty delay queues that a quick search examines. */
+#define SKIP_STEPS      2    /* The cost of passing a forwarder. */
 
 static uint32_t
 hash_name(struct slice name)
@@ -39,7 +44,7 @@ compare_hash(const void *key, const struct tree_node *node)
                        CONTAINER_OF(node, struct queue, in_forwarders)->forward_hash);
 }
 
-/* senders_count_delayed() must not visit the thousands of queues that can share an exchange. */
+/* Exchanges come first, so that a bounded search does not miss them among thousands of queues. */
 static int
 compare_forwarders(const struct tree_node *a, const struct tree_node *b)
 {
@@ -125,23 +130,23 @@ senders_may_forward_by_key(const struct state *s, const struct queue *from, cons
     return may_match;
 }
 
-/* A queue and the topics from which messages can reach it. */
+/* A queue, and the topics and delay queues from which messages can reach it. */
 struct upstream {
     uint32_t count;
     const struct queue *all[1 + UPSTREAM_MAX];
 };
 
-/* Adds a topic unless it is already listed. Returns false if the list is full. */
+/* Adds q unless it is already listed. Returns false if the list is full. */
 static bool
-add_upstream(struct upstream *u, const struct queue *topic)
+add_upstream(struct upstream *u, const struct queue *q)
 {
-    topic->state->work_steps += WORK_VISIT_STEPS + u->count;
+    q->state->work_steps += WORK_VISIT_STEPS + u->count;
     for (uint32_t i = 0; i < u->count; i++)
-        if (u->all[i] == topic)
+        if (u->all[i] == q)
             return true;
     if (u->count > UPSTREAM_MAX)
         return false;
-    u->all[u->count++] = topic;
+    u->all[u->count++] = q;
     return true;
 }
 
@@ -170,30 +175,141 @@ senders_have_dead_letters_for(const struct state *s, const struct queue *q)
     return false;
 }
 
+/* Returns the number of delayed messages that wait in the exchange or forwarding queue q. */
 static uint64_t
-count_held(const struct state *s, const struct queue *exchange)
+count_waiting(const struct state *s, const struct queue *q)
 {
-    const struct queue *q = holding_is_needed(exchange) ? holding_queue_of(s, exchange) : NULL;
-    return q != NULL ? q->counts.messages : 0;
+    if (q->topic != NULL) {
+        const struct queue *holding = holding_is_needed(q) ? holding_queue_of(s, q) : NULL;
+        return holding != NULL ? holding->counts.messages : 0;
+    }
+    return q->settings[SETTING_MESSAGE_TTL_MS] == SETTING_NO_LIMIT && q->earlier_ttl_until_ms == 0
+               ? q->counts.with_ttl
+               : q->counts.messages + queue_lag(s, q);
+}
+
+struct delay_search {
+    const struct state *state;
+    struct upstream upstream;
+    uint32_t forwarders;
+    uint32_t empty, empty_max;
+    uint64_t messages;
+};
+
+static void
+add_source(struct delay_search *d, const struct queue *q)
+{
+    const uint32_t listed = d->upstream.count;
+    if (!add_upstream(&d->upstream, q) || d->upstream.count > listed)
+        d->messages += count_waiting(d->state, q);
+}
+
+/* Returns true if the search must examine this forwarding queue. A holding queue counts with its
+ * exchange. An empty delay queue can still pass on the messages of an earlier one. */
+static bool
+admit_delay_queue(struct delay_search *d, const struct queue *q)
+{
+    q->state->work_steps += SKIP_STEPS;
+    return q->purpose != PURPOSE_HOLDING && queue_has_ttl(q) &&
+           (q->counts.messages > 0 || d->empty++ < d->empty_max);
+}
+
+/* Returns `filter`, which is all or part of the filter of sub, if it depends on routing keys only.
+ * Otherwise returns an empty slice. */
+static struct slice
+key_bindings(const struct subscription *sub, struct slice filter)
+{
+    const enum routing_type type = sub->topic->topic->routing.type;
+    return sub->fields.options.language == FILTER_BINDINGS &&
+                   (type == ROUTING_DIRECT || type == ROUTING_PATTERN)
+               ? filter
+               : (struct slice){0};
+}
+
+/* Returns false if `from` gives its dead letters a routing key that matches none of the bindings. */
+static bool
+may_forward_through(const struct queue *from, struct slice bindings)
+{
+    struct forward_target t;
+    struct filter_view view;
+    if (!forward_target_get(from->name, metadata_slice(from->metadata), &t) || !t.has_key)
+        return true;
+    filter_view_init(&view, (struct message_source){.subject = t.key});
+    const bool may_match = bindings_match(bindings, &view);
+    from->state->work_steps += WORK_VISIT_STEPS + view.steps;
+    filter_view_fini(&view);
+    return may_match;
+}
+
+/* Adds the delay queues that forward to `to`. Unless `bindings` is empty, their messages must be able to
+ * leave `to` through one of those. */
+static void
+add_delay_queues(struct delay_search *d, const struct queue *to, struct slice bindings)
+{
+    const struct queue *from = NULL;
+    while ((from = senders_next_forwarder(d->state, to, from)) != NULL &&
+           d->forwarders++ < FORWARDERS_MAX)
+        if (from->topic == NULL && admit_delay_queue(d, from) &&
+            (bindings.size == 0 || may_forward_through(from, bindings)))
+            add_source(d, from);
+    if (to->topic != NULL)
+        return;
+    for (from = NULL;
+         (from = senders_next_by_key(d->state, from)) != NULL && d->forwarders++ < FORWARDERS_MAX;)
+        if (admit_delay_queue(d, from) && senders_may_forward_by_key(d->state, from, to))
+            add_source(d, from);
+}
+
+/* `through` limits the messages that leave the exchange q, as in add_delay_queues(). */
+static uint64_t
+count_delayed(const struct state *s,
+              const struct queue *q,
+              struct slice through,
+              uint32_t empty_max)
+{
+    const struct slice any = {0};
+    struct delay_search d = {
+        .state = s, .upstream = {.count = 1, .all = {q}}, .empty_max = empty_max};
+    const struct upstream *u = &d.upstream;
+    if (q->topic != NULL) {
+        d.messages = count_waiting(s, q);
+        add_delay_queues(&d, q, through);
+    }
+    for (uint32_t i = 0; i < u->count; i++) {
+        const struct queue *to = u->all[i], *from = NULL;
+        const struct subscription *sub = subscription_first_of(s, slice_from_text(to->name));
+        if (to->topic == NULL)
+            add_delay_queues(&d, to, any);
+        for (; sub != NULL && (i == 0 || u->count <= UPSTREAM_MAX);
+             sub = subscription_next_of(sub)) {
+            add_source(&d, sub->topic);
+            add_delay_queues(&d, sub->topic, key_bindings(sub, sub->fields.options.filter));
+        }
+        while ((from = senders_next_forwarder(s, to, from)) != NULL && from->topic != NULL &&
+               u->count <= UPSTREAM_MAX) {
+            add_source(&d, from);
+            add_delay_queues(&d, from, any);
+        }
+    }
+    return d.messages;
 }
 
 uint64_t
 senders_count_delayed(const struct state *s, const struct queue *q)
 {
-    struct upstream u = {.count = 1, .all = {q}};
-    uint64_t count = 0;
-    for (uint32_t i = 0; i < u.count; i++) {
-        const struct queue *to = u.all[i], *from = NULL;
-        count += count_held(s, to);
-        const struct subscription *sub = subscription_first_of(s, slice_from_text(to->name));
-        for (; sub != NULL && (i == 0 || u.count <= UPSTREAM_MAX); sub = subscription_next_of(sub))
-            if (!add_upstream(&u, sub->topic))
-                count += count_held(s, sub->topic);
-        while ((from = senders_next_forwarder(s, to, from)) != NULL)
-            if (from->topic == NULL || !add_upstream(&u, from))
-                break;
-    }
-    return count;
+    return count_delayed(s, q, (struct slice){0}, FORWARDERS_MAX);
+}
+
+uint64_t
+senders_count_delayed_quickly(const struct state *s, const struct queue *q)
+{
+    return count_delayed(s, q, (struct slice){0}, QUICK_EMPTY_MAX);
+}
+
+uint64_t
+senders_count_delayed_through(const struct subscription *sub, struct slice filter)
+{
+    return count_delayed(sub->topic->state, sub->topic, key_bindings(sub, filter), FORWARDERS_MAX);
 }
 
 static int

@@ -11,6 +11,8 @@
 
 #include "queue/state.h"
 
+struct subscription;
+
 /* Initializes an empty index of forwarders. */
 void senders_init(struct state *s);
 
@@ -38,11 +40,19 @@ senders_may_forward_by_key(const struct state *s, const struct queue *from, cons
  * topics. Also returns true if too many topics lead to q to check them all. Leader only. */
 bool senders_have_dead_letters_for(const struct state *s, const struct queue *q);
 
-/* Returns the number of delayed messages that may reach the queue or exchange q. These are all messages
- * in the holding queues (queue/topic/holding.h) of q and of the exchanges that lead to it, whatever
- * their routing keys are. Of the exchanges that lead to q through others, it examines a bounded
- * number. Leader only. */
+/* Returns the number of delayed messages that may reach the queue or exchange q. They wait in the
+ * holding queues (queue/topic/holding.h) of q and of the exchanges that lead to it, or have a time to
+ * live in another queue that forwards towards q. No message is routed: only a dead-letter routing key
+ * is compared with the bindings of its exchange. The search is bounded. Leader only. */
 uint64_t senders_count_delayed(const struct state *s, const struct queue *q);
+
+/* Works like senders_count_delayed(), but follows only a few empty delay queues to earlier ones. It is
+ * for warnings, which search once for each queue of a host within one turn. */
+uint64_t senders_count_delayed_quickly(const struct state *s, const struct queue *q);
+
+/* Works like senders_count_delayed() for the messages that may pass a subscription. `filter` is its
+ * filter, or a text with some of its bindings. */
+uint64_t senders_count_delayed_through(const struct subscription *sub, struct slice filter);
 
 /* Returns true if the index agrees with the metadata of q, which must be in a state. */
 bool senders_are_current(const struct queue *q);

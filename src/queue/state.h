@@ -273,6 +273,8 @@ struct queue *state_queue_or_topic(const struct state *s, struct slice name);
 struct queue *queue_dead_target(const struct state *s, const struct queue *q);
 /* Returns true if the leader publishes the dead letters of q again (queue/forward_fields.h). */
 bool queue_forwards(const struct queue *q);
+/* Returns true if a message of q can have a time to live. */
+bool queue_has_ttl(const struct queue *q);
 /* Returns the number of dead letters in q plus the number of all messages in its
  * dead-letter queue. */
 uint64_t queue_dead_letters(const struct state *s, const struct queue *q);

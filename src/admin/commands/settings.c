@@ -292,7 +292,7 @@ const char *
 command_filter_warning(const struct subscription *sub, const struct subscription_options *options)
 {
     const struct subscription_options *old = &sub->fields.options;
-    uint64_t coming = subscription_lag(sub) + senders_count_delayed(sub->topic->state, sub->topic);
+    uint64_t coming = subscription_lag(sub) + senders_count_delayed_through(sub, old->filter);
     return coming > 0 && options->language != FILTER_NONE &&
                    (options->language != old->language ||
                     !slice_equal(options->filter, old->filter))

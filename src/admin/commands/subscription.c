@@ -593,7 +593,7 @@ handle_subscription_unbind(struct command *command)
                  name_plain_text(subscription_queue_name(sub)),
                  topic_is_exchange(sub->topic) ? "exchange" : "topic", topic_name_of(sub));
     command_put_deleted(command, 0, subscription_lag(sub),
-                        senders_count_delayed(command_state(command), sub->topic));
+                        senders_count_delayed_through(sub, sub->fields.options.filter));
     broker_unbind(command_broker(command), sub);
     command_reply(command);
 }
@@ -616,7 +616,7 @@ command_put_deleted(struct command *command, uint64_t messages, uint64_t lag, ui
                      (unsigned long long)lag, plural(lag));
     if (delayed > 0)
         bytes_printf(&command->text,
-                     "; %llu message%s in a delayed exchange may now reach no queue",
+                     "; %llu message%s in a delayed exchange or delay queue may now reach no queue",
                      (unsigned long long)delayed, plural(delayed));
 }
 

@@ -40,12 +40,4 @@ leader_queue_find(const struct broker *b, struct slice name, struct queue **ret_
  * are still in the queue. */
 void leader_queue_replicate_ledger(struct broker *b, struct leader_queue *lq, uint64_t lost);
 
-/* Returns true if a message of q can have a time to live. */
-static inline bool
-queue_has_ttl(const struct queue *q)
-{
-    return q->counts.with_ttl > 0 || q->settings[SETTING_MESSAGE_TTL_MS] != SETTING_NO_LIMIT ||
-           q->earlier_ttl_until_ms != 0;
-}
-
 #endif

@@ -20,6 +20,8 @@
 #include "queue/message/earlier_ttl.h"
 #include "queue/metadata.h"
 #include "queue/name_defaults.h"
+#include "queue/senders.h"
+#include "queue/topic/topic.h"
 #include "rpc/declaration.h"
 #include "rpc/policy_keys.h"
 
@@ -355,12 +357,39 @@ policies_set(struct broker *b, const struct record_policy *f)
     return FAILURE_NONE;
 }
 
+const struct queue *
+policies_next_candidate(const struct state *s, struct slice host, const struct queue *after)
+{
+    /* The empty prefix of the default host also covers its exchanges. */
+    const bool has_two_ranges = host.size > 0;
+    for (int is_topic = has_two_ranges && after != NULL && after->topic != NULL;
+         is_topic <= has_two_ranges; is_topic++, after = NULL) {
+        char prefix[STORED_NAME_BYTES + 1];
+        const struct slice first = virtual_host_join(host, slice_from_text(""), is_topic, prefix);
+        const struct queue *q =
+            after != NULL ? state_queue_next(after) : state_queue_from(s, first, false);
+        if (q != NULL && slice_begins_with(slice_from_text(q->name), prefix))
+            return q;
+    }
+    return NULL;
+}
+
+/* Returns false if no policy can endanger a message in q. This test is cheaper than a plan. */
+static bool
+may_lose_messages(const struct queue *q)
+{
+    if (q->topic != NULL)
+        return q->topic->routing.alternate.size > 0;
+    return q->counts.messages > 0 || q->subscription_count > 0 || queue_forwards(q) ||
+           senders_next_forwarder(q->state, q, NULL) != NULL ||
+           senders_next_by_key(q->state, NULL) != NULL;
+}
+
 static const char *
 warning_for(struct broker *b, const struct queue *q, struct slice host, struct policy_change change)
 {
     struct policy_effect effect;
-    if (q->topic != NULL ||
-        (q->counts.messages == 0 && q->subscription_count == 0 && !queue_forwards(q)))
+    if (!may_lose_messages(q))
         return NULL;
     work_charge(b, metadata_slice(q->metadata).size / WORK_STEP_BYTES);
     if (!is_in_host(q, host) ||
@@ -374,15 +403,12 @@ warning_for(struct broker *b, const struct queue *q, struct slice host, struct p
 void
 policies_warn(struct broker *b, const struct record_policy *f, struct bytes *out)
 {
-    char prefix[STORED_NAME_BYTES + 1];
     struct stored_policy *now = f->definition.size > 0 ? policy_new(f) : NULL;
     const struct policy_change change = {policy_find(b->state, f->kind, f->host, f->name), now};
     const uint64_t end_steps = work_turn_steps(b) + WORK_TURN_STEPS;
     unsigned count = 0;
-    (void)virtual_host_join(f->host, slice_from_text(""), false, prefix);
-    const struct queue *q = state_queue_from(b->state, slice_from_text(prefix), false);
-    for (; q != NULL && slice_begins_with(slice_from_text(q->name), prefix);
-         q = state_queue_next(q)) {
+    const struct queue *q = NULL;
+    while ((q = policies_next_candidate(b->state, f->host, q)) != NULL) {
         if (work_turn_steps(b) >= end_steps)
             break;
         work_charge(b, WORK_VISIT_STEPS);
@@ -410,22 +436,13 @@ policies_visit_matches(struct broker *b,
     const struct stored_policy *p =
         now != NULL ? now : policy_find(b->state, f->kind, f->host, f->name);
     const uint64_t end_steps = work_turn_steps(b) + WORK_TURN_STEPS;
-    bool is_complete = true;
-    /* The empty prefix of the default host also covers its exchanges. */
-    for (int is_topic = 0; is_topic <= (f->host.size > 0); is_topic++) {
-        char prefix[STORED_NAME_BYTES + 1];
-        const struct queue *q = state_queue_from(
-            b->state, virtual_host_join(f->host, slice_from_text(""), is_topic, prefix), false);
-        for (; q != NULL && slice_begins_with(slice_from_text(q->name), prefix);
-             q = state_queue_next(q)) {
-            is_complete = work_turn_steps(b) < end_steps;
-            if (!is_complete)
-                break;
-            work_charge(b, WORK_VISIT_STEPS);
-            if (is_in_host(q, f->host) && policy_selects(p, q))
-                match_cb(ctx, q);
-        }
+    const struct queue *q = NULL;
+    while ((q = policies_next_candidate(b->state, f->host, q)) != NULL &&
+           work_turn_steps(b) < end_steps) {
+        work_charge(b, WORK_VISIT_STEPS);
+        if (is_in_host(q, f->host) && policy_selects(p, q))
+            match_cb(ctx, q);
     }
     policy_free(now);
-    return is_complete;
+    return q == NULL;
 }

@@ -40,6 +40,11 @@ bool policies_have_space(const struct state *s, const struct record_policy *fiel
  * checked the fields, the limits and the permissions. Returns 0 or an error code. */
 enum failure policies_set(struct broker *b, const struct record_policy *fields) MUST_USE;
 
+/* Returns the queue or exchange of a host that follows `after`, or the first if that is NULL. Returns
+ * NULL at the end. For the default host, it also returns the objects of all other hosts. */
+const struct queue *
+policies_next_candidate(const struct state *s, struct slice host, const struct queue *after);
+
 /* Appends a warning if policies_set() with these fields may delete messages. Takes one turn at most,
  * and warns too if that is not enough. */
 void policies_warn(struct broker *b, const struct record_policy *fields, struct bytes *out);

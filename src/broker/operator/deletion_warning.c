@@ -133,14 +133,29 @@ route_warning(const struct queue *q, struct slice map)
     return NULL;
 }
 
+static const char *
+alternate_warning(const struct queue *q, struct slice map)
+{
+    const struct slice old = q->topic->routing.alternate;
+    const struct slice now = metadata_attribute(map, METADATA_ALTERNATE_TOPIC);
+    if (old.size == 0 || slice_equal(old, now) || senders_count_delayed(q->state, q) == 0)
+        return NULL;
+    return now.size == 0 ? "the alternate exchange is removed, so delayed messages that match no "
+                           "binding will be deleted"
+                         : "the alternate exchange changes, and delayed messages are deleted if it "
+                           "leads nowhere";
+}
+
 const char *
 deletion_warning(const struct queue *q, const uint64_t *values, struct blob *metadata)
 {
-    if (q->topic != NULL)
-        return archive_warning(q, values);
+    if (q->topic != NULL) {
+        const char *alternate = alternate_warning(q, metadata_slice(metadata));
+        return alternate != NULL ? alternate : archive_warning(q, values);
+    }
     const char *route = route_warning(q, metadata_slice(metadata));
     /* The cluster has accepted these messages, and they may yet arrive in q. */
-    const uint64_t coming = queue_lag(q->state, q) + senders_count_delayed(q->state, q);
+    const uint64_t coming = queue_lag(q->state, q) + senders_count_delayed_quickly(q->state, q);
     const char *pending = limit_warning(q, values, metadata, coming);
     if (route != NULL && pending != NULL)
         return "the dead-letter route changes, and the new limits may delete pending messages or "

@@ -5,7 +5,8 @@
 #include "queue/state.h"
 
 /* Returns a static warning if q has messages that it may delete once it has these SETTING_COUNT
- * values and this metadata, or if it would lose its dead-letter route. Otherwise returns NULL. */
+ * values and this metadata, or if it would lose its dead-letter route, or an alternate exchange that
+ * delayed messages may need. Otherwise returns NULL. */
 const char *deletion_warning(const struct queue *q, const uint64_t *values, struct blob *metadata);
 
 #endif

@@ -1,10 +1,11 @@
 // Tests that a delayed exchange keeps a message until it is due, and routes it only then.
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { Api } from "../lib/api.mjs";
-import { Cluster, until } from "../lib/harness.mjs";
+import { Cluster, program, until } from "../lib/harness.mjs";
 import { closeAll, connect, consume, get, openChannel, publish } from "./support.mjs";
 
 const HOUR = { headers: { "x-delay": 3600000 } };
@@ -14,8 +15,9 @@ const holding = (exchange) => `_amqp.delayed.${exchange}`;
 const show = (queue) => ctl(`queue show ${queue}`);
 const exists = (name) => ctl("queue list --show-temporary").queues.some(({ queue }) => queue === name);
 const problemOf = (name) => ctl("problems").problems.find(({ queue }) => queue === name);
-const dial = (key = cluster.info.access_key) => connect(cluster.info.nodes[leader - 1].amqp_login, { key });
-const open = async (key) => openChannel(await dial(key));
+const dial = (key = cluster.info.access_key, vhost = "/") =>
+  connect(cluster.info.nodes[leader - 1].amqp_login, { key, vhost });
+const open = async (key, vhost) => openChannel(await dial(key, vhost));
 const declare = (name, type = "fanout", options = {}, on = ch) =>
   on.assertExchange(name, "x-delayed-message", { ...options, arguments: { "x-delayed-type": type } });
 
@@ -28,6 +30,20 @@ async function makeDue(exchange) {
 async function bind(queue, exchange, key = "", options = {}) {
   await ch.assertQueue(queue, options);
   await ch.bindQueue(queue, exchange, key);
+}
+
+const definitions = () => join(cluster.dir, "definitions.json");
+const save = () => writeFileSync(definitions(), JSON.stringify(ctl("definitions export")));
+const remove = async (path) => (await new Api(cluster, leader).fetch("DELETE", `/api/${path}`)).status;
+const delayedFor = async (name) => (await new Api(cluster, leader).ok("queue/inspect", { name })).exchange_delayed;
+
+/** Checks that --prune, with the file that save() has written, keeps an object for two delayed messages. */
+function refuses(subject) {
+  for (const verb of ["diff", "apply"])
+    assert.throws(
+      () => ctl(`definitions ${verb} --prune`, definitions()),
+      new RegExp(`${subject}.* 2 messages in a delayed exchange or delay queue may need it`),
+    );
 }
 
 before(async () => {
@@ -110,15 +126,6 @@ test("a due message takes the alternate exchange, or is counted as unroutable an
 });
 
 test("a queue or exchange for which delayed messages wait is not empty", async () => {
-  const file = join(cluster.dir, "definitions.json");
-  const save = () => writeFileSync(file, JSON.stringify(ctl("definitions export")));
-  const refuses = (subject) => {
-    for (const verb of ["diff", "apply"])
-      assert.throws(
-        () => ctl(`definitions ${verb} --prune`, file),
-        new RegExp(`${subject}.* 2 messages in a delayed exchange may need it`),
-      );
-  };
   save();
   await declare("reminders", "direct", { alternateExchange: "reminders-rest" });
   for (const body of "ab") await publish(ch, "reminders", "none", body, HOUR);
@@ -127,15 +134,14 @@ test("a queue or exchange for which delayed messages wait is not empty", async (
   for (const exchange of ["reminders-next", "reminders-rest"]) await ch.assertExchange(exchange, "fanout");
   await ch.bindExchange("reminders-next", "reminders", "other");
   const sources = ["reminders", "reminders-next", "reminders-rest"];
-  const api = new Api(cluster, leader);
   for (const exchange of sources) {
     const queue = `via-${exchange}`;
     save();
     await bind(queue, exchange);
     refuses(`queues.${queue}:`);
-    assert.equal((await api.fetch("DELETE", `/api/queues/%2F/${queue}?if-empty=true`)).status, 400);
+    assert.equal(await remove(`queues/%2F/${queue}?if-empty=true`), 400);
     assert.match(ctl(`policy set unused ^${queue}$ {"expires":60000} --dry-run`).warning, /will be deleted/);
-    assert.equal((await api.ok("queue/inspect", { name: queue })).exchange_delayed, 2);
+    assert.equal(await delayedFor(queue), 2);
   }
   save();
   await ch.bindQueue("via-reminders", "reminders", "second");
@@ -146,14 +152,116 @@ test("a queue or exchange for which delayed messages wait is not empty", async (
   save();
   await bind("pruned", "reminders");
   ctl(`msg purge --yes --queue ${holding("reminders")}`);
-  ctl("definitions apply --prune", file);
+  ctl("definitions apply --prune", definitions());
   assert.ok(!exists("pruned"));
 });
+
+test("the messages of a delay queue keep its exchange, its binding and its destination", async () => {
+  const route = { deadLetterExchange: "due", deadLetterRoutingKey: "job" };
+  await ch.assertQueue("wait", { ...route, messageTtl: 3600000 });
+  await ch.assertQueue("work", route);
+  for (const queue of ["wait", "wait", "work"]) await publish(ch, "", queue, "m");
+  await ch.assertExchange("due", "direct");
+  assert.equal(await remove("exchanges/%2F/due?if-unused=true"), 400);
+  save();
+  await ch.assertQueue("target");
+  await ch.bindQueue("target", "due", "job");
+  refuses("queues.target:");
+  assert.equal(await remove("queues/%2F/target?if-empty=true"), 400);
+  assert.match(ctl('policy set unused ^target$ {"expires":60000} --dry-run').warning, /will be deleted/);
+  await ch.unbindQueue("target", "due", "job");
+  save();
+  await ch.bindQueue("target", "due", "job");
+  refuses("bindings.due -> target");
+
+  save();
+  await bind("other-key", "due", "other");
+  await ch.bindQueue("target", "due", "stale");
+  ctl("definitions apply --prune", definitions());
+  assert.ok(!exists("other-key"));
+  await ch.purgeQueue("wait");
+  assert.equal(await remove("queues/%2F/target?if-empty=true"), 204);
+});
+
+test("a delay queue counts whatever its route and the source of its time to live are", async () => {
+  const to = (key) => ({ deadLetterExchange: "", deadLetterRoutingKey: key });
+  for (const queue of ["end-own", "end-chain", "end-key"]) await ch.assertQueue(queue);
+  await ch.assertQueue("own", to("end-own"));
+  for (const options of [{ expiration: "3600000" }, {}]) await publish(ch, "", "own", "m", options);
+  assert.equal(await delayedFor("end-own"), 1);
+  assert.match(ctl('policy set unused ^end-own$ {"expires":60000} --dry-run').warning, /will be deleted/);
+
+  await ch.assertQueue("second", { ...to("end-chain"), messageTtl: 1000 });
+  await ch.assertQueue("first", to("second"));
+  ctl('policy set first ^first$ {"message-ttl":3600000}');
+  await publish(ch, "", "first", "m");
+  await until(async () => (await delayedFor("end-chain")) === 1);
+
+  await ch.assertExchange("by-key", "direct");
+  await bind("by-key", "by-key", "end-key", { deadLetterExchange: "", messageTtl: 3600000 });
+  await publish(ch, "by-key", "end-key", "m");
+  assert.deepEqual([await delayedFor("end-key"), await delayedFor("end-own")], [1, 1]);
+
+  await ch.assertQueue("cycle", { ...to("cycle"), messageTtl: 3600000 });
+  await publish(ch, "", "cycle", "m");
+  assert.equal(await delayedFor("cycle"), undefined);
+  ctl("policy delete first --yes");
+  for (const queue of ["own", "first", "second", "by-key", "cycle", "end-own", "end-chain", "end-key"])
+    await ch.deleteQueue(queue);
+});
+
+for (const vhost of ["/", "shop"])
+  test(`delayed messages keep the alternate exchange that a policy gives them in the host ${vhost}`, async () => {
+    const host = encodeURIComponent(vhost);
+    const policy = (line) => ctl(`policy ${line} --vhost ${vhost}`);
+    const diff = ["--socket", cluster.info.nodes[leader - 1].socket, "definitions", "diff", "--prune", definitions()];
+    const pruning = () => spawnSync(program("ctl", "holdfastctl"), diff, { encoding: "utf8" }).stderr;
+    if (vhost !== "/") ctl(`vhost set ${vhost}`);
+    const on = await open(undefined, vhost);
+    await declare("lone", "direct", {}, on);
+    save();
+    policy('set rest ^lone$ {"alternate-exchange":"rest"}');
+    assert.equal(policy("delete rest --dry-run").warning, undefined);
+    await publish(on, "lone", "", "m", HOUR);
+
+    assert.match(policy("delete rest --dry-run").warning, /lone, the alternate exchange is removed/);
+    assert.match(policy('set rest ^lone$ {"alternate-exchange":"x"} --dry-run').warning, /alternate exchange changes/);
+    assert.equal(policy('set rest ^lon {"alternate-exchange":"rest"} --dry-run').warning, undefined);
+    assert.match(pruning(), /alternate exchange is removed/);
+    policy('set twin ^lone$ {"alternate-exchange":"rest"} --priority 1');
+    assert.match(pruning(), /lone.* together with the other changes/);
+    assert.equal(await remove(`exchanges/${host}/lone?if-unused=true`), 400);
+    assert.equal(await remove(`exchanges/${host}/lone`), 204);
+    for (const name of ["rest", "twin"]) policy(`delete ${name} --yes`);
+  });
 
 test("the search for delayed messages does not keep a policy from checking many retry loops", async () => {
   await ch.assertExchange("loops", "direct");
   for (let i = 0; i < 160; i++) await bind(`loop-${i}`, "loops", `${i}`, { deadLetterExchange: "loops" });
   assert.equal(ctl('policy set loops ^loop- {"max-length":1000} --dry-run').warning, undefined);
+});
+
+test("a policy can check many retry loops with delay queues, and finds the one with messages", async () => {
+  const on = await open(undefined, "retries");
+  const warning = () => ctl('policy set loops ^loop- {"expires":60000} --dry-run --vhost retries').warning;
+  await on.assertExchange("loops", "direct");
+  for (let i = 0; i < 120; i++) {
+    await on.assertQueue(`loop-${i}`, { deadLetterExchange: "loops" });
+    await on.bindQueue(`loop-${i}`, "loops", `${i}`);
+    await on.assertQueue(`retry-${i}`, {
+      deadLetterExchange: "loops",
+      deadLetterRoutingKey: `${i}`,
+      messageTtl: 3600000,
+    });
+  }
+  assert.equal(warning(), undefined);
+  await publish(on, "", "retry-119", "m");
+  assert.match(warning(), /^in \S*loop-119, [^;]*$/);
+
+  await on.assertQueue("early", { deadLetterExchange: "", deadLetterRoutingKey: "retry-118", messageTtl: 3600000 });
+  await publish(on, "", "early", "m");
+  assert.equal(await remove("queues/retries/loop-118?if-empty=true"), 400);
+  assert.equal(await remove("queues/retries/loop-117?if-empty=true"), 204);
 });
 
 test("a due message waits for a full queue", async () => {

@@ -166,13 +166,26 @@ add(struct item *item, const struct binding_plan *plan)
 }
 
 static bool
+check_removal(struct item *item, const struct binding_plan *plan)
+{
+    const struct binding binding = {plan->spec.key, plan->spec.arguments};
+    struct slice filter = plan->sub->fields.options.filter;
+    struct bytes text = {0};
+    if (bindings_add((struct slice){0}, filter.data[0], binding, &text) == ST_OK)
+        filter = slice_of(text.data, text.size);
+    const bool is_allowed = item_check_unbind(item, plan->sub, filter);
+    bytes_fini(&text);
+    return is_allowed;
+}
+
+static bool
 prune(struct item *item, const struct binding_plan *plan)
 {
     if (!caller_require(item->command, ACCESS_ADMIN, plan->to.stored))
         return false;
     item->is_changed = plan->addition == ST_EXISTS;
     return !item->is_changed ||
-           (item_check_unbind(item, plan->sub) &&
+           (check_removal(item, plan) &&
             (item->is_dry_run ||
              item_check_code(item, exchange_unbind(item->broker, &plan->spec))));
 }

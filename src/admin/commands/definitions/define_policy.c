@@ -6,6 +6,7 @@
 #include "broker/lifecycle/policy_match.h"
 #include "diagnostics/policies.h"
 #include "queue/metadata.h"
+#include "queue/senders.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -78,12 +79,12 @@ get_fields(const struct record_policy *f, char priority[PRIORITY_BYTES], struct 
     ret[4] = (struct field){NULL, {0}};
 }
 
-/* Returns true if the change leaves the policy's queues, rank and dead-letter route as they are. */
+/* Returns true if the change leaves the policy's queues, rank and routes as they are. */
 static bool
 keeps_route(struct state *s, const struct stored_policy *old, const struct stored_policy *now)
 {
     static const char *const keys[] = {"dead-letter-exchange", "dead-letter-routing-key",
-                                       "dead-letter-strategy"};
+                                       "dead-letter-strategy", METADATA_ALTERNATE};
     if (old == NULL || now == NULL || !slice_equal(old->fields.pattern, now->fields.pattern) ||
         old->fields.priority != now->fields.priority ||
         old->fields.apply_to != now->fields.apply_to)
@@ -99,42 +100,45 @@ keeps_route(struct state *s, const struct stored_policy *old, const struct store
     return true;
 }
 
-/* Returns true if q has a dead-letter route and a policy, and the change could affect that route. */
+/* Returns true if q has a policy and a route that the change could affect. That is a dead-letter route,
+ * or an alternate exchange that delayed messages may need. */
 static bool
 risks_route(const struct queue *q, const struct stored_policy *old, const struct stored_policy *now)
 {
     const struct slice map = metadata_slice(q->metadata);
     return (metadata_has(map, METADATA_POLICY_NAME) ||
             metadata_has(map, METADATA_OPERATOR_POLICY_NAME)) &&
-           queue_forwards(q) && !keeps_route(q->state, old, now);
+           (q->topic != NULL ? metadata_has(map, METADATA_ALTERNATE_TOPIC) : queue_forwards(q)) &&
+           !keeps_route(q->state, old, now) &&
+           (q->topic == NULL || senders_count_delayed_quickly(q->state, q) > 0);
 }
 
 /* A dry run compares each change with the stored state, so it does not know what several changes do
- * together. Warns about the first queue that the old or the new pattern may match, and that has
- * messages or a dead-letter route that the change could affect.
- * policies_warn() has just visited the same queues within one turn, which bounds the work. */
+ * together. Warns about the first object that the old or the new pattern may match, and that has
+ * messages or a route that the change could affect.
+ * policies_warn() has just visited the same objects within one turn, which bounds the work. */
 static void
 warn_of_combination(struct item *item, const struct record_policy *f)
 {
-    char prefix[STORED_NAME_BYTES + 1];
     const struct stored_policy *old = policy_find(item->state, f->kind, f->host, f->name);
     struct stored_policy *now = f->definition.size > 0 ? policy_new(f) : NULL;
-    (void)virtual_host_join(f->host, slice_from_text(""), false, prefix);
-    for (const struct queue *q = state_queue_from(item->state, slice_from_text(prefix), false);
-         q != NULL && slice_begins_with(slice_from_text(q->name), prefix);
-         q = state_queue_next(q)) {
-        const struct slice map = metadata_slice(q->metadata);
+    for (const struct queue *q = NULL;
+         (q = policies_next_candidate(item->state, f->host, q)) != NULL;) {
         work_charge(item->broker, WORK_VISIT_STEPS);
-        bool has_route = risks_route(q, old, now);
-        if (q->topic != NULL || (!has_route && !item_has_messages(item, q)) ||
-            !metadata_has(map, METADATA_IS_DECLARED) ||
+        if (!metadata_has(metadata_slice(q->metadata), METADATA_IS_DECLARED) ||
             !slice_equal(virtual_host_of(q->name), f->host) ||
             !(policy_may_match(now, q) || policy_may_match(old, q)))
             continue;
+        const bool has_route = risks_route(q, old, now);
+        if (!has_route && (q->topic != NULL || !item_has_messages(item, q)))
+            continue;
         bytes_printf(&item->policy_warning,
-                     "in %s, and in any other matching queue, this change may %sdelete messages "
+                     "in %s, and in any other matching %s, this change may %sdelete messages "
                      "together with the other changes of the file",
-                     q->name, has_route ? "remove the dead-letter route or " : "");
+                     q->name, q->topic != NULL ? "exchange" : "queue",
+                     q->topic != NULL ? "remove the alternate exchange and "
+                     : has_route      ? "remove the dead-letter route or "
+                                      : "");
         break;
     }
     policy_free(now);

@@ -15,6 +15,7 @@
 #include "node/parts.h"
 #include "queue/forward_fields.h"
 #include "queue/name_defaults.h"
+#include "queue/senders.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -673,7 +674,8 @@ prune(struct item *item, enum queue_kind noun)
                          "--prune deletes no %s that has messages, and this one has %" PRIu64
                          " message%s: keep it in the file, or use '%s delete'",
                          word, count, plural(count), word);
-    if (!item_check_delayed(item, q, word, noun == KIND_QUEUE ? "queue delete" : "topic delete"))
+    if (!item_check_delayed(item, senders_count_delayed(item->state, q), word,
+                            noun == KIND_QUEUE ? "queue delete" : "topic delete"))
         return false;
     if (has_dependants(item, q))
         return item_fail(item, EXIT_REFUSED,

@@ -5,6 +5,7 @@
 #include "admin/commands/subscription.h"
 #include "broker/lifecycle/topics.h"
 #include "broker/operator/operate.h"
+#include "queue/senders.h"
 
 #include <inttypes.h>
 
@@ -168,7 +169,7 @@ define_cb(struct item *item)
 }
 
 bool
-item_check_unbind(struct item *item, const struct subscription *sub)
+item_check_unbind(struct item *item, const struct subscription *sub, struct slice filter)
 {
     if (!item_check_open(item, sub->topic) || !item_check_open(item, subscription_receiver(sub)))
         return false;
@@ -178,7 +179,8 @@ item_check_unbind(struct item *item, const struct subscription *sub)
             "--prune deletes no subscription that has messages, and this one has a lag of %" PRIu64
             ": keep it in the file, or use 'subscription unbind'",
             subscription_lag(sub));
-    return item_check_delayed(item, sub->topic, "binding", "binding delete");
+    return item_check_delayed(item, senders_count_delayed_through(sub, filter), "binding",
+                              "binding delete");
 }
 
 static bool
@@ -189,7 +191,7 @@ remove_cb(struct item *item)
         return false;
     if (sub == NULL)
         return true;
-    if (!item_check_unbind(item, sub))
+    if (!item_check_unbind(item, sub, sub->fields.options.filter))
         return false;
     item->is_changed = true;
     if (!item->is_dry_run)

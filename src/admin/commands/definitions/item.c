@@ -79,17 +79,16 @@ bool
 item_has_messages(const struct item *item, const struct queue *q)
 {
     return q->counts.messages + queue_lag(item->state, q) > 0 ||
-           senders_count_delayed(item->state, q) > 0;
+           senders_count_delayed_quickly(item->state, q) > 0;
 }
 
 bool
-item_check_delayed(struct item *item, const struct queue *q, const char *noun, const char *command)
+item_check_delayed(struct item *item, uint64_t count, const char *noun, const char *command)
 {
-    uint64_t count = senders_count_delayed(item->state, q);
     return count == 0 ||
            item_fail(item, EXIT_REFUSED,
                      "--prune cannot delete the %s, because %" PRIu64 " message%s in a delayed "
-                     "exchange may need it: keep it in the file, or use '%s'",
+                     "exchange or delay queue may need it: keep it in the file, or use '%s'",
                      noun, count, plural(count), command);
 }
 

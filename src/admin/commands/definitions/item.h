@@ -135,18 +135,20 @@ item_find_target(struct item *item, const char *stored, struct item_target *ret_
 /* Returns the routing type of a stored name in the cluster, or else in the file. */
 enum routing_type item_routing_type(const struct item *item, const char *stored);
 
-/* Returns true if q has messages, or if a lag or a delayed exchange may bring it some. */
+/* Returns true if q has messages, or if a lag or delayed messages may bring it some. */
 bool item_has_messages(const struct item *item, const struct queue *q);
 
-/* Checks that no delayed message may reach q (queue/senders.h). `noun` names the object that --prune
+/* Checks that `count`, a result of senders_count_delayed(), is 0. `noun` names the object that --prune
  * would delete, and `command` is the command that deletes it anyway. */
 bool item_check_delayed(struct item *item,
-                        const struct queue *q,
+                        uint64_t count,
                         const char *noun,
                         const char *command) MUST_USE;
 
-/* Checks that --prune may delete the subscription or one of its bindings. */
-bool item_check_unbind(struct item *item, const struct subscription *sub) MUST_USE;
+/* Checks that --prune may delete the subscription or one of its bindings. `filter` is the part of
+ * its filter that would be deleted. */
+bool
+item_check_unbind(struct item *item, const struct subscription *sub, struct slice filter) MUST_USE;
 
 /* Checks that q, which may be NULL, is not closed for a move or a restore. */
 bool item_check_open(struct item *item, const struct queue *q) MUST_USE;

@@ -11,6 +11,7 @@
 #include "base/log_limit.h"
 #include "base/text/text.h"
 #include "protocol/http/exchange.h"
+#include "queue/message/waiting.h"
 #include "queue/metadata.h"
 #include "queue/senders.h"
 #include "rpc/exchange.h"
@@ -248,6 +249,14 @@ view_declare_exchange(struct view *v)
     submit(v, r);
 }
 
+/* Returns true if the request has a condition under which the deletion of q must lose no message. */
+static bool
+protects_messages(const struct api_request *r, const struct queue *q)
+{
+    return (r->flags & API_IF_EMPTY) ||
+           ((r->flags & API_IF_UNUSED) && (q->topic != NULL || waiting_has_quorum_order(q)));
+}
+
 /* Unlike AMQP, the API reports a missing object. */
 static void
 remove_existing(struct view *v, enum api_operation operation, bool is_exchange)
@@ -262,10 +271,11 @@ remove_existing(struct view *v, enum api_operation operation, bool is_exchange)
     if (r != NULL && !is_exchange &&
         (v->if_empty || view_read_flag(v, "if-empty") || view_read_flag(v, "if_empty")))
         r->flags |= API_IF_EMPTY;
-    if (r != NULL && (r->flags & API_IF_EMPTY) &&
+    if (r != NULL && o.queue != NULL && protects_messages(r, o.queue) &&
         senders_count_delayed(o.queue->state, o.queue) > 0)
         view_fail(v, EXIT_USAGE,
-                  "the queue is not empty, because a delayed exchange may have messages for it");
+                  "the %s, because a delayed exchange or delay queue may have messages for it",
+                  is_exchange ? "exchange is in use" : "queue is not empty");
     submit(v, r);
 }
 
