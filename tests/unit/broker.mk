@@ -8,12 +8,12 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/support/import_frames.c tests/unit/broker/support/import_frames.h \
 	tests/unit/broker/support/news.c tests/unit/broker/support/news.h \
 	tests/unit/broker/tenant/test_access.c \
-	tests/unit/broker/admin/test_audit.c \
+	tests/unit/broker/operator/test_audit.c \
 	tests/unit/broker/test_batch.c \
 	tests/unit/broker/test_bounds.c \
 	tests/unit/broker/delivery/test_browser.c \
-	tests/unit/broker/admin/test_bulk.c \
-	tests/unit/broker/admin/test_description.c \
+	tests/unit/broker/operator/test_bulk.c \
+	tests/unit/broker/operator/test_description.c \
 	tests/unit/broker/test_api.c \
 	tests/unit/broker/test_clock.c \
 	tests/unit/broker/test_corrupt.c \
@@ -23,9 +23,9 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_entry_size.c \
 	tests/unit/broker/test_exchanges.c \
 	tests/unit/broker/test_large_exchanges.c \
-	tests/unit/broker/admin/test_fence.c \
+	tests/unit/broker/operator/test_fence.c \
 	tests/unit/broker/test_ids.c \
-	tests/unit/broker/admin/test_import.c \
+	tests/unit/broker/operator/test_import.c \
 	tests/unit/broker/delivery/test_forward.c \
 	tests/unit/broker/support/routed_requests.c tests/unit/broker/support/routed_requests.h \
 	tests/unit/broker/delivery/test_keys.c \
@@ -46,7 +46,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/support/paging_helpers.c tests/unit/broker/support/paging_helpers.h \
 	tests/unit/broker/support/declare_helpers.c tests/unit/broker/support/declare_helpers.h \
 	tests/unit/broker/test_rpc.c \
-	tests/unit/broker/admin/test_metadata.c \
+	tests/unit/broker/operator/test_metadata.c \
 	tests/unit/broker/test_queues.c \
 	tests/unit/broker/delivery/test_receive.c \
 	tests/unit/broker/test_replay.c \
@@ -57,11 +57,11 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/tenant/test_admin_ops.c \
 	tests/unit/broker/test_scan.c \
 	tests/unit/broker/publish/test_admission.c \
-	tests/unit/broker/admin/test_stats.c \
+	tests/unit/broker/operator/test_stats.c \
 	tests/unit/broker/test_memory.c \
 	tests/unit/broker/tenant/test_storage_quota.c \
 	tests/unit/broker/support/tenant_helpers.c tests/unit/broker/support/tenant_helpers.h \
-	tests/unit/broker/admin/test_tasks.c \
+	tests/unit/broker/operator/test_tasks.c \
 	tests/unit/broker/delivery/test_selective.c \
 	tests/unit/broker/publish/test_route.c \
 	tests/unit/broker/publish/test_send.c \
