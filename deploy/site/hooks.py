@@ -140,6 +140,9 @@ def on_files(files, config):
             files.remove(file)
         elif re.fullmatch(r"assets/javascripts/workers/search\.\w+\.min\.js", file.src_uri):
             file.content_string = read("deploy/site/ranking.js") + file.content_string
+        elif re.fullmatch(r"assets/javascripts/bundle\.\w+\.min\.js", file.src_uri):
+            # A screen reader would list the copy button of every code block as an unnamed navigation landmark.
+            file.content_string = file.content_string.replace('"nav",{class:"md-code__nav"', '"div",{class:"md-code__nav"')
         elif file.src_uri.startswith("assets/javascripts/lunr/"):  # These files support other languages.
             files.remove(file)
     for path in site_paths():
@@ -242,3 +245,11 @@ def on_page_content(content, page, config, files):
         content += source_content(path)
         page.meta["search"] = {"exclude": True}
     return re.sub(r"<table>.*?</table>", label_cells, content, flags=re.S)
+
+
+def on_post_page(output, **_):
+    """Names the theme's search dialog for screen readers."""
+    return output.replace('data-md-component="search" role="dialog"', 'data-md-component="search" role="dialog" aria-label="Search"')
+
+
+on_post_template = on_post_page  # The page 404.html is a template.

@@ -200,7 +200,11 @@ class ManPage:
 
     def html(self):
         """Returns the page below its title, with the theme's permalink beside each heading. Call it only once."""
+        open_tags = []
         for heading in [element for element in self.root.iter() if re.fullmatch(r"h\d", element.tag)]:
+            # Screen readers expect no skipped level, but an item can be in a section without subsections.
+            open_tags = [tag for tag in open_tags if tag < heading.tag] + [heading.tag]
+            heading.tag = f"h{len(open_tags) + 1}"
             attributes = {"class": "headerlink", "href": f"#{heading.get('id')}", "title": "Permanent link"}
             SubElement(heading, "a", attributes).text = "\u00b6"
         return ElementTree.tostring(self.root, "unicode", method="html")

@@ -28,18 +28,20 @@ export function launch() {
   return chromium.launch({ executablePath, args: ["--disable-gpu", "--ignore-certificate-errors"] });
 }
 
-/** Returns the accessibility, layout and formatting errors of the current screen. Runs inside the page. */
-async function findFaults(withAxe) {
-  const { violations } = withAxe
-    ? await window.axe.run({ resultTypes: ["violations"], preload: false })
-    : { violations: [] };
+/** Returns the accessibility errors that axe-core finds on the current screen of a page. */
+export async function findViolations(page) {
+  if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(axe.source);
+  return page.evaluate(async () => {
+    const { violations } = await window.axe.run({ resultTypes: ["violations"], preload: false });
+    return violations.flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html} ${node.failureSummary}`));
+  });
+}
+
+/** Returns the layout and formatting errors of the current screen. Runs inside the page. */
+function findFaults() {
   const tooWide = [...document.querySelectorAll("html, dialog")].filter((box) => box.scrollWidth > box.clientWidth);
   const badTexts = document.body.innerText.match(/.*(\bundefined\b|\bnull\b|NaN|\[object).*/g) ?? [];
-  return [
-    ...violations.flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html} ${node.failureSummary}`)),
-    ...tooWide.map((box) => `${box.localName} scrolls sideways`),
-    ...badTexts,
-  ];
+  return [...tooWide.map((box) => `${box.localName} scrolls sideways`), ...badTexts];
 }
 
 export class Tab {
@@ -190,7 +192,6 @@ export class Tab {
   /** Asserts that the screen passes axe-core, does not scroll horizontally, and shows no text such as "undefined". */
   async examine(name) {
     const { page } = this;
-    if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(axe.source);
     // axe-core is the slowest check, so the short form runs it on only one variant per screen.
     const axeIndex = this.examined++ % VARIANTS.length;
     for (const [index, [size, colorScheme]] of VARIANTS.entries()) {
@@ -201,7 +202,8 @@ export class Tab {
         const path = join(process.env.CONSOLE_SHOTS, `${variant}.png`);
         await page.screenshot({ path, fullPage: !(await this.dialog.isVisible()), caret: "initial" });
       }
-      assert.deepEqual({ [variant]: await page.evaluate(findFaults, isFull || index === axeIndex) }, { [variant]: [] });
+      const violations = isFull || index === axeIndex ? await findViolations(page) : [];
+      assert.deepEqual({ [variant]: [...violations, ...(await page.evaluate(findFaults))] }, { [variant]: [] });
     }
   }
 }

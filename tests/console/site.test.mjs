@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { dirname, extname, join } from "node:path";
 import { after, afterEach, before, test } from "node:test";
 import { root, until } from "../e2e/lib/harness.mjs";
-import { DESKTOP, PHONE, Tab, WAIT_MS, launch } from "./browser.mjs";
+import { DESKTOP, PHONE, Tab, WAIT_MS, findViolations, launch } from "./browser.mjs";
 
 const CONTENT_TYPES = { ".css": "text/css", ".html": "text/html", ".js": "text/javascript", ".svg": "image/svg+xml" };
 
@@ -126,6 +126,36 @@ test("pages fit a desktop and a phone", async () => {
       const overflow = await page.locator("html").evaluate((html) => html.scrollWidth - html.clientWidth);
       assert.equal(overflow, 0, `${address} scrolls sideways at a width of ${size.width}`);
     }
+});
+
+test("pages and the open search dialog pass axe-core in light and dark mode", async (t) => {
+  // The theme stores the mode, so each mode gets a browser profile of its own.
+  const shared = page;
+  t.after(() => (page = shared));
+  const faults = [];
+  async function examine(name) {
+    await screenshot(name);
+    faults.push(...(await findViolations(page)).map((fault) => `${name}: ${fault}`));
+  }
+  for (const [colorScheme, scheme, manPageSize] of [
+    ["light", "default", PHONE],
+    ["dark", "slate", DESKTOP],
+  ]) {
+    ({ page } = await Tab.open(browser, "about:blank"));
+    await page.emulateMedia({ colorScheme });
+    await page.goto(`${site}index.html`);
+    assert.equal(await page.locator("body").getAttribute("data-md-color-scheme"), scheme);
+    await examine(`home-${colorScheme}`);
+    await page.goto(`${site}tutorial/3-retries.html`);
+    await examine(`lesson-${colorScheme}`);
+    await search("msg promote", "man/holdfastctl.8.html#msg-promote");
+    await examine(`search-${colorScheme}`);
+    await page.setViewportSize(manPageSize);
+    await page.goto(`${site}man/holdfastd.8.html`);
+    await examine(`man-${colorScheme}`);
+    await page.context().close();
+  }
+  assert.deepEqual(faults, []);
 });
 
 test("the home page leads to the tutorial, whose lessons remember the chosen language", async () => {
