@@ -30,6 +30,12 @@ UNPUBLISHED = re.compile(r"^build(/|-[^/]*/|$)|(^|/)(\.[^/]*|node_modules|__pyca
 FOR_USERS = re.compile(r"README\.md|docs/(?!internals/|CONTRIBUTING|RELEASING).*\.md|src/client/.*\.md")
 TAB_TITLES = {"python": "Python", "js": "JavaScript"}
 STACKED_COLUMNS_MIN = 4
+THEME_SCRIPT_CHANGES = {
+    # A screen reader would list the copy button of every code block as an unnamed navigation landmark.
+    '"nav",{class:"md-code__nav"': '"div",{class:"md-code__nav"',
+    # A keyboard can scroll a wide table only if the table takes the focus.
+    'class:"md-typeset__scrollwrap"': 'class:"md-typeset__scrollwrap",tabIndex:0',
+}
 # The weights of pages in search results. The first matching prefix applies, and the default is 1.
 SEARCH_WEIGHTS = {
     "docs/internals/decisions/": 0.15,
@@ -141,8 +147,8 @@ def on_files(files, config):
         elif re.fullmatch(r"assets/javascripts/workers/search\.\w+\.min\.js", file.src_uri):
             file.content_string = read("deploy/site/ranking.js") + file.content_string
         elif re.fullmatch(r"assets/javascripts/bundle\.\w+\.min\.js", file.src_uri):
-            # A screen reader would list the copy button of every code block as an unnamed navigation landmark.
-            file.content_string = file.content_string.replace('"nav",{class:"md-code__nav"', '"div",{class:"md-code__nav"')
+            for old, new in THEME_SCRIPT_CHANGES.items():
+                file.content_string = file.content_string.replace(old, new)
         elif file.src_uri.startswith("assets/javascripts/lunr/"):  # These files support other languages.
             files.remove(file)
     for path in site_paths():
@@ -244,7 +250,8 @@ def on_page_content(content, page, config, files):
     elif not path.endswith(".md"):
         content += source_content(path)
         page.meta["search"] = {"exclude": True}
-    return re.sub(r"<table>.*?</table>", label_cells, content, flags=re.S)
+    content = re.sub(r"<table>.*?</table>", label_cells, content, flags=re.S)
+    return content.replace("<th></th>", "<td></td>")  # The empty corner of a table is not a header.
 
 
 def on_post_page(output, **_):

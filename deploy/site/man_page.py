@@ -207,6 +207,8 @@ class ManPage:
             heading.tag = f"h{len(open_tags) + 1}"
             attributes = {"class": "headerlink", "href": f"#{heading.get('id')}", "title": "Permanent link"}
             SubElement(heading, "a", attributes).text = "\u00b6"
+        for block in self.root.iter("pre"):
+            block.set("tabindex", "0")  # A keyboard can then scroll a wide block.
         return ElementTree.tostring(self.root, "unicode", method="html")
 
 

@@ -137,9 +137,9 @@ test("pages and the open search dialog pass axe-core in light and dark mode", as
     await screenshot(name);
     faults.push(...(await findViolations(page)).map((fault) => `${name}: ${fault}`));
   }
-  for (const [colorScheme, scheme, manPageSize] of [
-    ["light", "default", PHONE],
-    ["dark", "slate", DESKTOP],
+  for (const [colorScheme, scheme, phonePages] of [
+    ["light", "default", { man: "man/holdfastd.8.html", tables: "internals/tour.html" }],
+    ["dark", "slate", { man: "man/holdfast-files.5.html", tables: "operations/sizing.html" }],
   ]) {
     ({ page } = await Tab.open(browser, "about:blank"));
     await page.emulateMedia({ colorScheme });
@@ -150,9 +150,11 @@ test("pages and the open search dialog pass axe-core in light and dark mode", as
     await examine(`lesson-${colorScheme}`);
     await search("msg promote", "man/holdfastctl.8.html#msg-promote");
     await examine(`search-${colorScheme}`);
-    await page.setViewportSize(manPageSize);
-    await page.goto(`${site}man/holdfastd.8.html`);
-    await examine(`man-${colorScheme}`);
+    await page.setViewportSize(PHONE);
+    for (const [name, address] of Object.entries(phonePages)) {
+      await page.goto(site + address);
+      await examine(`${name}-${colorScheme}`);
+    }
     await page.context().close();
   }
   assert.deepEqual(faults, []);
