@@ -29,8 +29,10 @@ is_split(const struct cluster_sample *c)
 }
 
 static const char CHOOSE_HISTORY[] =
-    "Choose the history to keep. Stop each node of the other one, mount the right volume or move "
-    "its data directory away, and start it. See TWO HISTORIES in holdfast-cluster(7).";
+    "Choose the history to keep, which is usually not a newly created one with few entries. If "
+    "clients have used the unwanted history, back it up. Then stop each node of the unwanted "
+    "history, mount the right volume or move its data directory away, and start it. See TWO "
+    "HISTORIES in holdfast-cluster(7).";
 
 static void
 put_history(struct bytes *out, const struct history_sample *h)
@@ -85,6 +87,16 @@ waiting_health(const struct cluster_sample *c)
     return NULL;
 }
 
+/* Returns true if the connected voters are a quorum only with those that still wait for data. */
+static bool
+needs_empty_voters(const struct cluster_sample *c)
+{
+    uint32_t empty = 0;
+    for (uint32_t i = 0; i < c->node_count; i++)
+        empty += c->nodes[i].is_voter && c->nodes[i].health[HEALTH_WAIT] != NODE_WAIT_NONE;
+    return c->voters_connected >= majority(c) && c->voters_connected < majority(c) + empty;
+}
+
 static void
 no_leader(struct problem_text *s, const struct problem_subject *of)
 {
@@ -102,9 +114,12 @@ no_leader(struct problem_text *s, const struct problem_subject *of)
     }
     if (c->is_removed) {
         bytes_put_text(&s->cause, "It was removed from the cluster, which continues without it.");
-        bytes_put_text(&s->next,
-                       "Stop this node, and use the other nodes. To add it again, move its data "
-                       "directory away and follow ADDING A NODE in holdfast-cluster(7).");
+        bytes_put_text(
+            &s->next,
+            "Stop this node, and use the other nodes. To add it again, move its data "
+            "directory away. In a cluster from 'setup create', also move /etc/holdfast "
+            "away, and run 'holdfastctl setup invite HOST' where you created the cluster. "
+            "Otherwise follow ADDING A NODE in holdfast-cluster(7).");
         return;
     }
     const uint64_t *h = waiting_health(c);
@@ -114,6 +129,14 @@ no_leader(struct problem_text *s, const struct problem_subject *of)
     }
     bytes_printf(&s->cause, "It can reach %u of %s, including itself. A quorum is %u.",
                  c->voters_connected, phrase_counted(c->voters, "voting node").text, majority(c));
+    if (needs_empty_voters(c)) {
+        bytes_put_text(
+            &s->cause,
+            " Too many of them started without data or from a backup, and are not ready.");
+        bytes_put_text(&s->next, "Check that the data volumes are mounted, and follow the advice "
+                                 "for each node that is not ready or unreachable.");
+        return;
+    }
     bytes_put_text(
         &s->next, c->voters_connected < majority(c)
                       ? "Start the nodes that are down, or repair the network between them. If the "
@@ -156,8 +179,9 @@ two_voters(struct problem_text *s, const struct problem_subject *of)
     (void)of;
     bytes_put_text(&s->text, "The cluster has two voters, so it stops if either of them fails.");
     bytes_put_text(&s->cause, "A quorum of two voters is both of them.");
-    bytes_put_text(&s->next, "Add a third voter with 'holdfastctl cluster add', or finish an "
-                             "interrupted 'holdfastctl cluster replace' by running it again.");
+    bytes_put_text(&s->next,
+                   "Add a third voter ('Add a node' in docs/operations/upgrade.md), or finish an "
+                   "interrupted 'holdfastctl cluster replace' by running it again.");
 }
 
 static void
@@ -224,9 +248,9 @@ explain_link(struct problem_text *s, const struct problem_subject *of)
              "certificates."},
         [LINK_FAULT_OTHER_NODE] =
             {"another node or cluster answers there",
-             "Give the node its address back, or record its new one with "
-             "'holdfastctl cluster add ID HOST:PORT'. All members need the same "
-             "cluster-token."},
+             "Give the node its address back, or correct DNS. If the cluster has a leader, "
+             "'holdfastctl cluster add ID HOST:PORT' can record a new address instead. All members "
+             "need the same cluster-token."},
         [LINK_FAULT_HELLO] = {"the nodes reject each other",
                               "Remove that cause. The event cluster.refused in the nodes' logs has "
                               "the details."},
@@ -239,13 +263,16 @@ explain_link(struct problem_text *s, const struct problem_subject *of)
         bytes_put_text(&s->next, faults[n->fault.kind].next);
     } else {
         bytes_printf(&s->cause,
-                     n->is_silent ? "It sends nothing to node %" PRIu64
-                                    ", so it hangs or the network drops its packets."
+                     n->is_silent ? "Node %" PRIu64
+                                    " receives nothing from it. It hangs, the network "
+                                    "drops packets, or the address of either node has changed."
                                   : "It has no direct link with node %" PRIu64
                                     ", whose attempts have not failed yet.",
                      self);
-        bytes_put_text(&s->next,
-                       "Check the node's machine, and look for peer.unreachable in its log.");
+        bytes_put_text(
+            &s->next,
+            "Check both machines and their addresses, and run 'holdfastctl problems' on the "
+            "unreachable node.");
     }
     if (n->is_relayed)
         bytes_put_text(&s->cause, " Another member relays its traffic.");
@@ -259,7 +286,8 @@ node_down(struct problem_text *s, const struct problem_subject *of)
                  phrase_counted(c->voters, "voting node").text);
     explain_link(s, of);
     /* In these cases, the advice of no_leader() applies instead. */
-    if (waiting_health(c) != NULL || c->voters_connected < majority(c))
+    if (waiting_health(c) != NULL || c->voters_connected < majority(c) ||
+        (!c->is_serving && needs_empty_voters(c)))
         return;
     if (c->voters_connected == majority(c))
         bytes_put_text(&s->cause, " The cluster will lose its quorum if another voter fails.");
@@ -272,8 +300,8 @@ possible_loss(struct problem_text *s, const struct problem_subject *of)
     const uint64_t *h = of->node->health;
     const struct loss_sample *loss = &of->node->loss;
     bool is_quarantine = h[HEALTH_LOSS_IS_QUARANTINE] != 0;
-    bytes_put_text(&s->text,
-                   "Confirmed messages may be missing, and acknowledged ones may return.");
+    bytes_put_text(&s->text, "Confirmed messages may be missing from the whole cluster, and "
+                             "acknowledged ones may return.");
     if (h[HEALTH_LOSSES] > 1)
         bytes_printf(&s->text, " This is the latest of %" PRIu64 " such events on the node.",
                      h[HEALTH_LOSSES]);
@@ -281,14 +309,15 @@ possible_loss(struct problem_text *s, const struct problem_subject *of)
                  is_quarantine ? "The node has put its log in quarantine" : "The reason is",
                  loss->reason);
     bytes_put_text(&s->next,
-                   "Check the work from before this problem began, and let the publishers "
-                   "send again if anything is missing. ");
+                   "Compare the publishers' records with the finished work, and publish again what "
+                   "is missing. ");
     if (is_quarantine)
-        bytes_printf(&s->next,
-                     "The old files are in %s. Keep them until the node has caught up. The problem "
-                     "ends when you delete that "
-                     "directory or move it elsewhere.",
-                     loss->path);
+        bytes_printf(
+            &s->next,
+            "The old files are in %s and may be the only copy. 'holdfastctl data check DIR' on "
+            "that directory shows their last entry. To end the problem, move it out of the "
+            "data directory when the node has caught up.",
+            loss->path);
     else if (loss->path[0] != '\0')
         bytes_printf(
             &s->next,
@@ -323,9 +352,11 @@ explain_wait(uint64_t wait, uint64_t peer, struct bytes *out)
                "one host with "
                "'holdfastctl setup restore FILE HOST' (docs/operations/backup.md).";
     case NODE_WAIT_RESTORE:
-        bytes_printf(out, "Node %" PRIu64 " was restored from a backup, and this node was not.",
+        bytes_printf(out,
+                     "Node %" PRIu64 " was restored from a backup, and the waiting node was not.",
                      peer);
-        return "Stop this node, move its data directory away, and restore it from the same file.";
+        return "Stop the waiting node, move its data directory away, and restore it from the same "
+               "file.";
     case NODE_WAIT_HISTORIES:
         bytes_printf(out,
                      "Node %" PRIu64 " and another node have the data of different clusters. "
@@ -342,12 +373,12 @@ explain_wait(uint64_t wait, uint64_t peer, struct bytes *out)
     case NODE_WAIT_QUORUM:
         bytes_put_text(out, "The cluster exists, but the voters that still have data are "
                             "not a quorum, so confirmed messages may be lost.");
-        return "If this node's data volume is not mounted, mount it and restart the node. "
+        return "If a waiting node's data volume is not mounted, mount it and restart that node. "
                "Otherwise stop the nodes that have data, and use 'holdfastctl cluster recover' as "
                "described under RECOVERING FROM QUORUM LOSS in holdfast-cluster(7). Then run "
                "'holdfastctl cluster add' for each waiting node.";
     case NODE_WAIT_MISSING:
-        bytes_put_text(out, "No member has data, but this node has been part of a cluster, because "
+        bytes_put_text(out, "No member has data, but the node has been part of a cluster, because "
                             "its one-time-admin-key-file is gone.");
         return "Mount the data volume and restart the node, or restore a backup. To create an "
                "empty cluster instead, remove that setting from holdfast.conf, restart the "
@@ -396,8 +427,9 @@ no_inodes(struct problem_text *s, const uint64_t *h)
                  phrase_size(h[HEALTH_DISK_FREE_BYTES]).text);
     bytes_put_text(&s->cause, "Each file needs an inode. Publishing stops if no quorum can "
                               "create files.");
-    bytes_put_text(&s->next, "Find other programs' small files with 'du --inodes -x' and delete "
-                             "them, or enlarge the file system. 'df -i' shows the result.");
+    bytes_put_text(&s->next,
+                   "'df -i DATA-DIR' shows the mount point. Find other programs' small files there "
+                   "with 'du --inodes -x' and delete them, or enlarge the file system.");
 }
 
 static void

@@ -45,7 +45,7 @@ log_loss(struct node *n)
 {
     const struct disk_losses *l = disk_losses(n->disk);
     if (l->count > n->logged_losses)
-        log_event(LOG_ERROR, "data.possible_loss", "file=%s count=%u detail=%s consequence=%s",
+        log_event(LOG_ERROR, "data.possible_loss", "file=%s events=%u detail=%s consequence=%s",
                   log_quote(l->name[0] != '\0' ? l->name : "none"), l->count, log_quote(l->reason),
                   log_quote("confirmed messages may be missing; see 'holdfastctl problems'"));
     n->logged_losses = l->count;

@@ -9,8 +9,8 @@
 #include <string.h>
 
 #define AFTER_CONFLICT                                                                             \
-    "The cluster has continued without those changes, as it does if machines are rolled back to "  \
-    "a snapshot"
+    "The cluster has continued without those changes, as it does if other machines are rolled "    \
+    "back to a snapshot. A rollback loses everything since the machines' snapshot"
 #define AFTER_CORRUPTION                                                                           \
     "The other members normally have everything that this log had, but the disk may be faulty"
 

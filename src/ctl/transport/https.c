@@ -418,11 +418,11 @@ fail_refused(const struct options *o, struct https *h)
         return fail_port(o, error);
     }
     if (h->status == 401)
-        return ctl_fail(
-            o, CTL_DENIED,
-            "%s does not accept the access key '%s': the key is unknown or has "
-            "expired, or the secret is wrong (see 'key list' and 'key rotate' on a node)",
-            target->name, target->key.id);
+        return ctl_fail(o, CTL_DENIED,
+                        "%s does not accept the access key '%s': the key is unknown or has "
+                        "expired, or the secret is wrong (on that node, see 'problems', 'key list' "
+                        "and 'key rotate')",
+                        target->name, target->key.id);
     return ctl_fail(o, (enum ctl_exit)code, "%s", error);
 }
 

@@ -9,6 +9,7 @@ import { boot, destroy, env, hosts, must, name, powerOff, run, runDrill, step, w
 const ALL = [1, 2, 3];
 const DATA = "/var/lib/holdfast/data";
 const HISTORIES = "The nodes have different histories";
+const LOSS = "Confirmed messages may be lost";
 const LOST_MAJORITY = "A majority of the nodes is lost";
 const ip = (id) => `10.98.0.${id}`;
 const on = (id, command, input) => must(at(id, command), input);
@@ -124,7 +125,7 @@ async function dismissLoss(id, ...patterns) {
     new RegExp(`critical +node ${id}.*\\n +Confirmed messages may be missing`),
     ...patterns,
   );
-  const section = runbook("Confirmed messages may be lost");
+  const section = runbook(LOSS);
   await section.run(id, section.blocks[0], { PATH: /\/var\S+\/(quarantine|loss)-[\w-]+/.exec(output)[0] });
 }
 
@@ -155,7 +156,7 @@ async function cutOff() {
 async function removed() {
   await install();
   await must("holdfastctl cluster remove 1 --yes");
-  const output = await problems(1, /It was removed from the cluster/, /Stop this node/);
+  const output = await problems(1, /It was removed from the cluster/, /Stop this node.*\/etc\/holdfast.*setup invite/);
   assert.doesNotMatch(output, /recover|unreachable/i);
   await problems(0, /two voters/);
   await toolWorks();
@@ -304,8 +305,9 @@ async function twoSnapshots(away) {
   await leadBy(3);
   await leadBy(1);
   await problems(0, /The old files are in \/var\/lib\/holdfast\/data\/quarantine-/);
-  await on(3, `grep -rq newer-499 ${DATA}/quarantine-*`);
+  await runbook(LOSS).run(3, "holdfastctl data check PATH", { PATH: `${DATA}/quarantine-*` });
   await dismissLoss(3, /rolled back to a snapshot/);
+  await on(3, "grep -rq newer-499 /var/lib/holdfast/quarantine-*");
 }
 
 async function gracePeriod() {
@@ -400,7 +402,9 @@ const mountVolume = (id) =>
 async function missingVolumes() {
   await loseVolumes();
   await problems(1, /No member has data/, /Mount the data volume/);
-  for (const id of ALL) await mountVolume(id);
+  await mountVolume(1);
+  await problems(1, /has no leader.*\n.*them started without data.*\n +Check that the data volumes are mounted/);
+  for (const id of [2, 3]) await mountVolume(id);
 }
 
 /** The nodes of Compose and Helm have no one-time key, so they create an empty cluster. */

@@ -214,9 +214,9 @@ static const struct {
      "critical disk-full: The file system has run out of inodes, with 718 MiB free."},
     {HEALTH([HEALTH_LACKS_INODES] = 1, [HEALTH_DISK_FREE_BYTES] = 718 * MIB),
      "warn disk-low: The file system has run out of inodes, with 718 MiB free."},
-    {HEALTH([HEALTH_LOSSES] = 2),
-     "critical possible-loss: Confirmed messages may be missing, and acknowledged ones may return. "
-     "This is the latest of 2 such events on the node."},
+    {HEALTH([HEALTH_LOSSES] = 2), "critical possible-loss: Confirmed messages may be missing from "
+                                  "the whole cluster, and acknowledged ones may return. "
+                                  "This is the latest of 2 such events on the node."},
     {HEALTH([HEALTH_CLIENT_CERTIFICATE_MS] = NOW + 9 * DAY,
             [HEALTH_CLUSTER_CERTIFICATE_REFUSED] = 1),
      "warn certificate: The node has refused to reload cluster-cert, and keeps what it had loaded "
@@ -508,6 +508,10 @@ static const struct {
     {PROBLEM_NO_LEADER, NODE_WAIT_ANSWER, 2, "An election", false},
     {PROBLEM_NO_LEADER, NODE_WAIT_NONE, 2, "An election", true},
     {PROBLEM_NO_LEADER, NODE_WAIT_DATA, 1, "Start the nodes", true},
+    {PROBLEM_NO_LEADER, NODE_WAIT_DATA, 2, "started without data", true},
+    {PROBLEM_NO_LEADER, NODE_WAIT_DATA, 3, "An election", true},
+    {PROBLEM_NO_LEADER, NODE_WAIT_DATA, 2, "An election", false},
+    {PROBLEM_NODE_DOWN, NODE_WAIT_DATA, 2, "replace it", false},
     {PROBLEM_NO_LEADER, NODE_WAIT_NONE, 1, "the cluster ids differ", true},
     {PROBLEM_NO_LEADER, NODE_WAIT_NONE, 1, "start only the restored nodes", true},
     {PROBLEM_NODE_DOWN, NODE_WAIT_ANSWER, 2, "replace it", false},
@@ -525,9 +529,10 @@ START_TEST(the_advice_without_a_leader_depends_on_what_the_node_waits_for)
         .voters = 3,
         .voters_connected = LEADERLESS[_i].voters_connected,
         .node_count = 2,
-        .nodes = {
-            {.id = 3},
-            {.id = 1, .health = {[HEALTH_WAIT] = LEADERLESS[_i].wait, [HEALTH_WAIT_PEER] = 3}}}};
+        .nodes = {{.id = 3},
+                  {.id = 1,
+                   .is_voter = true,
+                   .health = {[HEALTH_WAIT] = LEADERLESS[_i].wait, [HEALTH_WAIT_PEER] = 3}}}};
     struct problem_text s;
     problem_text_init(&s, LEADERLESS[_i].kind,
                       &(struct problem_subject){.cluster = &cluster, .node = cluster.nodes});
