@@ -381,7 +381,7 @@ export function queueCharts(queue, keepsDead) {
         { label: "Waiting for", color: "--accent", values: depths.oldest_age_secs, isFilled: true },
         // This series reveals messages that are retried or stuck in flight. It is hidden while the queue has delayed
         // messages, because their age is intended and can be so high that the other series becomes unreadable.
-        { label: "Pending for", color: "--ink", values: depths.pending_age_secs, isHidden: delayed > 0 },
+        { label: "Pending for", color: "--amber", values: depths.pending_age_secs, isHidden: delayed > 0 },
       ],
     }),
     [...rates.in, ...rates.out].some(Boolean) &&
@@ -393,7 +393,7 @@ export function queueCharts(queue, keepsDead) {
           minScale: 2,
           format: rate,
           series: [
-            { label: "In", color: "--ink", values: rates.in },
+            { label: "In", color: "--amber", values: rates.in },
             { label: "Acknowledged", color: "--accent", values: rates.out, isFilled: true },
           ],
         }),
@@ -447,7 +447,7 @@ export function historyCharts(history, holder, held) {
   };
   const sum = (name, label, color) => {
     const overall = [`${label} in total`, totals[name]];
-    return { label, color, values: steps[name], overall, isFilled: color !== "--ink", endsEarly: true };
+    return { label, color, values: steps[name], overall, isFilled: name !== "published", endsEarly: true };
   };
   const per = step_ms < HOUR ? `${step_ms / MINUTE} minutes` : `${step_ms / HOUR} hours`;
   return (
@@ -456,7 +456,7 @@ export function historyCharts(history, holder, held) {
       "div.charts",
       chart("Backlog", level("Highest", "--accent", steps.backlog)),
       chart("Consumers", level("Fewest", "--accent", steps.consumers, Math.min)),
-      chart(`Messages per ${per}`, sum("published", "Published", "--ink"), sum("finished", "Finished", "--accent")),
+      chart(`Messages per ${per}`, sum("published", "Published", "--amber"), sum("finished", "Finished", "--accent")),
       unlessZero(`Failed deliveries per ${per}`, sum("failed", "Failed", "--critical")),
       unlessZero("Dead letters", level("Highest", "--critical", steps.dead)),
       // The holder of a delay queue is a work queue. A step can also end between the two requests.

@@ -183,11 +183,19 @@ export function findScreen(encoded, queue) {
 
   function view({ messages, isPartial, unlisted, outcomes, has_more, reach }) {
     if (soleResult(result)) return h("h1", "Found 1 message");
-    const counts = [
-      messages.length > 0 && count(messages.length, "message") + (isPartial ? " so far" : ""),
-      outcomes.length > 0 && count(outcomes.length, "outcome"),
-    ];
-    const found = counts.filter(Boolean).join(" and ") || "no message";
+    const matches = count(messages.length, "message") + (isPartial ? " so far" : "");
+    const withoutOutcomes = messages.length > 0 ? matches : "no message";
+    const found = outcomes.length > 0 ? count(outcomes.length, "outcome") : withoutOutcomes;
+    const messageTable = table({
+      label: "Messages",
+      columns: [
+        { title: "Queue", kind: "cut", cell: (message) => message.queue },
+        { title: "State", kind: "cut mid", cell: stateOf },
+        { title: "Body", kind: "cut body", cell: preview },
+      ],
+      rows: messages,
+      key: (message) => `${message.queue} ${message.id}`,
+    });
     return h(
       "div.column",
       h("h1", `Found ${found}`),
@@ -201,19 +209,18 @@ export function findScreen(encoded, queue) {
         reach,
       ),
       outcomes.length > 0 &&
-        section("Outcomes", has_more && h("span.soft", "Older ones are not shown"), outcomeTable(outcomes)),
-      outcomes.length > 0 && messages.length > 0 && h("h2", "Still in a queue"),
+        section(
+          "Outcomes of exactly this id",
+          has_more && h("span.soft", "Older ones are not shown"),
+          outcomeTable(outcomes),
+        ),
       messages.length > 0 &&
-        table({
-          label: "Messages",
-          columns: [
-            { title: "Queue", kind: "cut", cell: (message) => message.queue },
-            { title: "State", kind: "cut mid", cell: stateOf },
-            { title: "Body", kind: "cut body", cell: preview },
-          ],
-          rows: messages,
-          key: (message) => `${message.queue} ${message.id}`,
-        }),
+        section(
+          "Messages that contain this text",
+          outcomes.length > 0 && h("span.soft", matches),
+          h("p.intro", "The text can be anywhere in them, also as part of a longer id."),
+          messageTable,
+        ),
     );
   }
 

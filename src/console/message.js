@@ -30,7 +30,7 @@ const EVENTS = {
   dead: "Dead-lettered",
   redriven: "Redriven",
   promoted: "Promoted",
-  gone: "Removed",
+  gone: "Left the queue",
 };
 
 const EVENT_REASONS = {
@@ -124,7 +124,7 @@ export function describeState(message) {
   }
 }
 
-export function messageHistory({ events, dropped }) {
+export function messageHistory({ events, dropped, outcome }) {
   function step({ event, at_ms, reason, session }, index) {
     const before = events[index - 1]?.at_ms;
     return h(
@@ -133,7 +133,7 @@ export function messageHistory({ events, dropped }) {
       h("div.at", at_ms && [clock(at_ms), before && h("small", `${duration(at_ms - before)} later`)]),
       h(
         "div.step",
-        h("b", EVENTS[event]),
+        h("b", event === "gone" && outcome ? outcomeLabel(outcome) : EVENTS[event]),
         session && `, consumer ${session}`,
         h("small", event === "dead" ? describeReason(reason) : (EVENT_REASONS[reason] ?? reason)),
       ),

@@ -39,9 +39,15 @@ export function outcomeList(queue) {
 
   const change = (fields) => action(async () => (query = { ...query, ...fields }));
 
-  function open(text) {
+  function lookUp(event) {
+    event?.preventDefault();
+    if (typed.trim()) location.hash = route("find", typed.trim(), queue);
+  }
+
+  /** Only a message id is known to be complete. Any other id waits for the Enter key. */
+  function onInput(text) {
     typed = text;
-    if (MESSAGE_ID.test(text.trim())) location.hash = route("find", text.trim(), queue);
+    if (MESSAGE_ID.test(text.trim())) lookUp();
   }
 
   const columns = [
@@ -67,7 +73,7 @@ export function outcomeList(queue) {
         "div.tabs",
         { role: "group", "aria-label": "Outcome" },
         TABS.map(tab),
-        filterField("Look up an id", typed, open),
+        h("form.contents", { onsubmit: lookUp }, filterField("Look up an id", typed, onInput)),
       ),
       table({
         label: "Recent outcomes",

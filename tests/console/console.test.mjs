@@ -410,6 +410,9 @@ describe("the console", () => {
     channel.ack(await get(channel, "charges", {}));
     await publish(channel, "", "charges", "x", { messageId: "order-1235" });
     channel.ack(await get(channel, "charges", {}));
+    await publish(channel, "", "charges", "x", { messageId: "order-7" });
+    channel.ack(await get(channel, "charges", {}));
+    await publish(channel, "", "charges", "later", { messageId: "order-70" });
     await channel.close();
     await until(() => ctl("msg", "history", "order-1235"));
     await tab.search("order-1234");
@@ -417,7 +420,17 @@ describe("the console", () => {
     await tab.examine("find-finished");
     await tab.search("order-1235");
     await tab.sees(/left the queue: acknowledged.* Publisher's id order-1235 Attempts 1 Consumer \S+/);
+    await tab.sees(/History .* Delivered .* later Acknowledged/);
     await tab.examineIfFull("find-one-finished");
+    await until(() => ctl("msg", "history", "order-7"));
+    await tab.visit("queue/charges", "Recent outcomes");
+    await page.getByLabel("Look up an id").pressSequentially("order-7");
+    await tab.examineIfFull("look-up");
+    await page.getByLabel("Look up an id").press("Enter");
+    await tab.sees(
+      /Found 1 outcome The.* exactly this id.* Acknowledged.* contain this text 1 message.* Waiting later/,
+    );
+    await tab.examineIfFull("find-longer-id");
     await tab.search("order-1236");
     await tab.sees(/Found no message.* The records of finished messages reach back to \d+ \w+ \d{4}/);
     await tab.examineIfFull("find-nothing");
