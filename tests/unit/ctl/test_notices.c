@@ -219,8 +219,35 @@ START_TEST(a_message_sums_up_the_events_of_a_burst)
     add_event("dlq.grown", "q0", "\"count\":36,\"forwards\":true");
     ck_assert_uint_eq(run(HEALTHY, 25), 1);
     ASSERT_SENT("Queue q0: 37 new dead letters\n");
+    ASSERT_SENT("dlq redrive --queue q0 --count 10' before");
     ASSERT_SENT(
         "dlq redrive --queue q0 --all'.\nFrom 1970-01-01 00:00:01 UTC to 1970-01-01 00:00:06");
+}
+END_TEST
+
+#define DEAD(queue)                                                                                \
+    REPLY(CRITICAL("dead-letters",                                                                 \
+                   "\"queue\":\"" queue "\",\"text\":\"40 in all.\",\"next\":\"Look.\""))
+
+START_TEST(a_message_reports_the_dead_letters_of_a_queue_once)
+{
+    add_event("dlq.grown", "q0", "\"count\":37");
+    ck_assert_uint_eq(run(DEAD("q0"), 30), 1);
+    ASSERT_SENT("] CRITICAL Queue q0: 37 new dead letters\n");
+    ASSERT_SENT("40 in all.\n\nWhat to do: Look.\n");
+    ck_assert_ptr_null(strstr(strstr(sent, "What to do") + 1, "What to do"));
+    /* The problem does not hide later events, whether it continues or has ended. */
+    dead_letter(0);
+    ck_assert_uint_eq(run(DEAD("q0"), 3700), 1);
+    ASSERT_SENT("] Queue q0: 1 new dead letter\n");
+    dead_letter(0);
+    ck_assert_uint_eq(run(HEALTHY, 200), 1);
+    ASSERT_SENT("RESOLVED Queue q0: dead letters\n");
+    ASSERT_SENT("\nQueue q0: 1 new dead letter\n");
+    /* It does not hide the event of another queue. */
+    dead_letter(1);
+    ck_assert_uint_eq(run(DEAD("q2"), 30), 1);
+    ASSERT_SENT("] CRITICAL Queue q2: dead letters (and 1 more)\n");
 }
 END_TEST
 
@@ -380,6 +407,7 @@ notices_suite(void)
     tcase_add_test(c, queues_that_fail_in_turn_are_limited_but_do_not_delay_a_node);
     tcase_add_test(c, each_possible_loss_is_reported_once);
     tcase_add_test(c, a_message_sums_up_the_events_of_a_burst);
+    tcase_add_test(c, a_message_reports_the_dead_letters_of_a_queue_once);
     tcase_add_test(c, a_message_waits_for_a_burst_but_not_for_a_queue_that_keeps_failing);
     tcase_add_loop_test(c, an_outage_within_the_grace_period_is_reported_afterwards, 0, 4);
     tcase_add_test(c, short_outages_do_not_wait_for_queues_and_do_not_flood);

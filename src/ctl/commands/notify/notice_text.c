@@ -79,17 +79,29 @@ advise(struct wording *w, const char *advice)
 /* --- Events --- */
 
 static void
+title_dead_letters(struct wording *w, uint64_t count)
+{
+    bytes_clear(&w->what);
+    bytes_printf(&w->what, "%" PRIu64 " new dead letter%s", count, plural(count));
+}
+
+static void
 word_dead_letters(struct wording *w, uint64_t count)
 {
     uint64_t total = reply_u64(&w->details, "total");
-    bytes_printf(&w->what, "%" PRIu64 " new dead letter%s", count, plural(count));
+    title_dead_letters(w, count);
     bytes_printf(&w->text, "The queue has given up on %" PRIu64 " message%s.", count,
                  plural(count));
     if (total > count)
         bytes_printf(&w->text, " It now has %" PRIu64 " dead letters.", total);
     bytes_put_u8(&w->text, '\n');
-    advise(w, "See the reasons with 'holdfastctl dlq groups --queue NAME', and fix the cause. Then "
-              "run 'holdfastctl dlq redrive --queue NAME --all'.");
+    advise(w,
+           max_u64(total, count) == 1
+               ? "See the reasons with 'holdfastctl dlq groups --queue NAME', and fix the cause. "
+                 "Then run 'holdfastctl dlq redrive --queue NAME --all'."
+               : "See the reasons with 'holdfastctl dlq groups --queue NAME', and fix the cause. "
+                 "Then try 'holdfastctl dlq redrive --queue NAME --count 10' before you run "
+                 "'holdfastctl dlq redrive --queue NAME --all'.");
 }
 
 static void
@@ -371,6 +383,7 @@ enum importance {
 struct item {
     const struct notice *notice;
     enum importance importance;
+    const struct notice *twin; /* The event that a problem's text also reports, or NULL. */
 };
 
 static struct slice
@@ -427,6 +440,12 @@ compare_kinds(const struct item *a, const struct item *b)
                : slice_compare(kind_of(a->notice), kind_of(b->notice));
 }
 
+static uint64_t
+count_of(const struct item *item)
+{
+    return (item->twin != NULL ? item->twin : item->notice)->count;
+}
+
 static int
 compare_items_cb(const void *left, const void *right)
 {
@@ -434,19 +453,24 @@ compare_items_cb(const void *left, const void *right)
     const struct item *b = right;
     int order = compare_kinds(a, b);
     if (order == 0)
-        order = compare_u64(b->notice->count, a->notice->count);
+        order = compare_u64(count_of(b), count_of(a));
     return order != 0 ? order : strcmp(a->notice->key, b->notice->key);
 }
 
-/* Returns the pending notices, the most important first. The caller frees the array. */
+/* Returns the pending notices, the most important first. If joins_twins is true, a problem stands for
+ * its twin too. The caller frees the array. */
 static struct item *
-sort_pending(const struct notices *s, size_t *ret_count)
+sort_pending(const struct notices *s, bool joins_twins, size_t *ret_count)
 {
     struct item *items = mem_calloc(s->all.count + 1, sizeof *items);
     *ret_count = 0;
-    for (const struct notice *n = NULL; (n = notices_next(s, n)) != NULL;)
-        if (n->is_pending)
-            items[(*ret_count)++] = (struct item){n, importance_of(n)};
+    for (const struct notice *n = NULL; (n = notices_next(s, n)) != NULL;) {
+        const struct notice *twin = joins_twins ? notices_find_twin(s, n) : NULL;
+        if (!n->is_pending || (twin != NULL && n->rank == RANK_EVENT))
+            continue;
+        const struct notice *leading = twin != NULL && !n->is_critical ? twin : n;
+        items[(*ret_count)++] = (struct item){n, importance_of(leading), twin};
+    }
     qsort(items, *ret_count, sizeof *items, compare_items_cb);
     return items;
 }
@@ -468,6 +492,8 @@ put_group(struct composer *c, const struct item *items, size_t size)
         const struct notice *n = items[i].notice;
         struct wording w;
         wording_init(&w, n);
+        if (items[i].twin != NULL)
+            title_dead_letters(&w, items[i].twin->count);
         if (c->count + i == 0)
             put_title(&c->t->subject, n, &w);
         c->name = c->count + i == 0 || slice_equal(c->name, w.name) ? w.name : slice_of(NULL, 0);
@@ -509,7 +535,7 @@ notice_text_init(struct notice_text *t,
 {
     struct composer c = {.t = t};
     size_t count;
-    struct item *items = sort_pending(s, &count);
+    struct item *items = sort_pending(s, true, &count);
     *t = (struct notice_text){.subject = {0}};
     bytes_put_text(&t->subject, cluster[0] != '\0' ? "[Holdfast " : "[Holdfast");
     printable_put_inline(&t->subject, slice_from_text(cluster));
@@ -607,7 +633,7 @@ notice_text_put_webhook(const struct notice_text *t,
 {
     struct json_writer w;
     size_t count;
-    struct item *items = sort_pending(s, &count);
+    struct item *items = sort_pending(s, false, &count);
     json_write_begin(&w, out);
     json_object_begin(&w, NULL);
     put_chat_text(t, cluster, &w);

@@ -87,6 +87,22 @@ find(const struct notices *s, struct identity id)
     return notice_of(tree_find(&s->all, &id, compare_identity));
 }
 
+const struct notice *
+notices_find_twin(const struct notices *s, const struct notice *n)
+{
+    static const char problem[] = "dead-letters ";
+    static const char event[] = "dlq.grown ";
+    bool is_event = n->rank == RANK_EVENT;
+    const char *own = is_event ? event : problem;
+    char key[KEY_BYTES];
+    if (!n->is_pending || n->has_ended || !slice_begins_with(slice_from_text(n->key), own))
+        return NULL;
+    (void)snprintf(key, sizeof key, "%s%s", is_event ? problem : event, n->key + strlen(own));
+    const struct notice *twin =
+        find(s, (struct identity){is_event ? RANK_QUEUE_PROBLEM : RANK_EVENT, key});
+    return twin != NULL && twin->is_pending && !twin->has_ended ? twin : NULL;
+}
+
 /* Finds or creates a notice, and replaces its fields. */
 static struct notice *
 store(struct notices *s, struct identity id, struct slice fields)

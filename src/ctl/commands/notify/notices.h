@@ -87,6 +87,9 @@ void notices_fini(struct notices *s);
 
 /* Returns the notice after n, or the first one if n is NULL. Returns NULL at the end. */
 struct notice *notices_next(const struct notices *s, const struct notice *n);
+/* Returns the notice that reports the same dead letters as n, or NULL. These are the problem dead-letters,
+ * unless it has ended, and the event dlq.grown of the same queue. Both must be pending. */
+const struct notice *notices_find_twin(const struct notices *s, const struct notice *n);
 
 /* Copies an event of holdfast-audit(7), unless it is not selected. Actions that begin with "notify."
  * are always selected. */
