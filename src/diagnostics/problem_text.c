@@ -646,8 +646,8 @@ node_crashing(struct problem_text *s, const struct problem_subject *of)
     bytes_put_text(&s->cause, "Its process fails or is killed, or its machine loses power.");
     bytes_put_text(&s->next,
                    "Read its log before each start with 'journalctl -u holdfast', and look for "
-                   "node.fatal or a kill for lack of memory. The problem ends after an hour "
-                   "without a crash, or when you restart the node.");
+                   "node.fatal or a kill for lack of memory. This report ends after an hour "
+                   "without a crash. A clean restart also clears it, but does not fix the cause.");
 }
 
 static void
