@@ -183,9 +183,11 @@ export function findScreen(encoded, queue) {
 
   function view({ messages, isPartial, unlisted, outcomes, has_more, reach }) {
     if (soleResult(result)) return h("h1", "Found 1 message");
-    const matches = count(messages.length, "message") + (isPartial ? " so far" : "");
-    const withoutOutcomes = messages.length > 0 ? matches : "no message";
-    const found = outcomes.length > 0 ? count(outcomes.length, "outcome") : withoutOutcomes;
+    const counts = [
+      outcomes.length > 0 && count(outcomes.length, "outcome"),
+      messages.length > 0 && `${count(messages.length, "message")} with this text${isPartial ? " so far" : ""}`,
+    ];
+    const found = counts.filter(Boolean).join(", and ") || "no message";
     const messageTable = table({
       label: "Messages",
       columns: [
@@ -216,9 +218,9 @@ export function findScreen(encoded, queue) {
         ),
       messages.length > 0 &&
         section(
-          "Messages that contain this text",
-          outcomes.length > 0 && h("span.soft", matches),
-          h("p.intro", "The text can be anywhere in them, also as part of a longer id."),
+          "Messages with this text that are still in a queue",
+          null,
+          h("p.intro", "A message here may have this id, or only contain the text, for example in a longer id."),
           messageTable,
         ),
     );

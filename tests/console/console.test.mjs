@@ -427,9 +427,7 @@ describe("the console", () => {
     await page.getByLabel("Look up an id").pressSequentially("order-7");
     await tab.examineIfFull("look-up");
     await page.getByLabel("Look up an id").press("Enter");
-    await tab.sees(
-      /Found 1 outcome The.* exactly this id.* Acknowledged.* contain this text 1 message.* Waiting later/,
-    );
+    await tab.sees(/Found 1 outcome, and 1 message.* exactly this id.* Acknowledged.* only contain.* Waiting later/);
     await tab.examineIfFull("find-longer-id");
     await tab.search("order-1236");
     await tab.sees(/Found no message.* The records of finished messages reach back to \d+ \w+ \d{4}/);
