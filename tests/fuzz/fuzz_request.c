@@ -13,6 +13,7 @@
  * UTF-8, and a body must equal the input. Replies and deliveries must be JSON objects,
  * and a delivery must have its computed size. */
 #include "base/text/text.h"
+#include "encoding/json_attributes.h"
 #include "protocol/websocket/reply.h"
 #include "protocol/websocket/request.h"
 #include "rpc/transaction.h"
@@ -138,6 +139,13 @@ check_delivery(const struct publish_fields *f)
     delivery_format(&d, &out);
     struct slice key = slice_of(f->body->data + view.fields.body_size, f->fields.key_size);
     require(utf8_is_valid(key));
+    /* Like the broker, omit the deduplication id that is stored with the attributes. */
+    if (view.fields.attributes_kind == ATTRIBUTES_JSON) {
+        struct slice stored = slice_of(slice_end(key), f->fields.attributes_size);
+        view.fields.attributes_size = (uint32_t)json_attributes_read(stored).object.size;
+        if (view.fields.attributes_size == 0)
+            view.fields.attributes_kind = ATTRIBUTES_NONE;
+    }
     /* The computed size does not include the escapes in the message key. */
     require(out.size == message_frame_size(&view) + json_escaped_size(key) - key.size);
     require_object(&out);

@@ -91,7 +91,7 @@ function optionValues(commands) {
     for (const [, option, value] of helpOf(c).stdout.matchAll(/^  --([a-z-]+)(?: (\S+))? *(?: {2}|\n)/gm))
       values[option] = value === undefined ? null : value.includes("|") ? value.split("|")[0] : "1";
   // The help lists the values of these options in their descriptions.
-  Object.assign(values, { state: "waiting", "apply-to": "all", "default-queue-type": "classic" });
+  Object.assign(values, { state: "waiting", "apply-to": "all", "default-queue-type": "classic", range: "day" });
   return values;
 }
 
