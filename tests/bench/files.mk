@@ -17,10 +17,10 @@ tests_bench_throughput_load_LDADD = $(CTL_LIBS)
 tests_bench_bench_floor_SOURCES = tests/bench/floor.c tests/bench/load.c tests/bench/load.h
 tests_bench_bench_floor_LDADD = $(CTL_LIBS)
 
-# The load generator for peers/run.
+# The load generator for peers/run and peers/latency.
 check_PROGRAMS += tests/bench/peers-load
 tests_bench_peers_load_SOURCES = tests/bench/peers/generator.c tests/bench/peers/generator.h tests/bench/peers/holdfast.c \
-	tests/bench/peers/nats.c tests/bench/load.c tests/bench/load.h
+	tests/bench/peers/amqp.c tests/bench/peers/nats.c tests/bench/load.c tests/bench/load.h
 tests_bench_peers_load_LDADD = $(CTL_LIBS)
 
 # Runs the benchmarks in full, or briefly with BENCH=--short. The machine should otherwise be idle.

@@ -230,9 +230,10 @@ class Nats(Broker):
 
 
 class RabbitMQ(Broker):
-    epmd_port = 27100
+    protocol, epmd_port = "amqp", 27100
 
-    def __init__(self, nodes):
+    def __init__(self, nodes, has_tls=False):
+        self.has_tls = has_tls
         self.ports = [27101 + i for i in range(nodes)]
         self.nodes = [f"n{i}@localhost" for i in range(nodes)]
 
@@ -265,8 +266,10 @@ class RabbitMQ(Broker):
         self.spawn("epmd", env=self.environment(0))
         wait_for("epmd", lambda: is_listening(self.epmd_port))
         for i, port in enumerate(self.ports):
+            tls = {"listeners.tcp": "none", "ssl_options.certfile": self.ca, "ssl_options.keyfile": self.key}
             config = {
-                "listeners.tcp.1": f"127.0.0.1:{port}",
+                f"listeners.{'ssl' if self.has_tls else 'tcp'}.1": f"127.0.0.1:{port}",
+                **(tls if self.has_tls else {}),
                 "log.file.level": "warning",
                 "cluster_formation.peer_discovery_backend": "classic_config",
                 **{f"cluster_formation.classic_config.nodes.{j}": node for j, node in enumerate(self.nodes, 1)},
@@ -278,6 +281,10 @@ class RabbitMQ(Broker):
         members = int(output("rabbitmqctl", "eval", "length(rabbit_nodes:list_running()).", env=self.environment(0)))
         if members != len(self.nodes):
             raise RuntimeError(f"only {members} of {len(self.nodes)} RabbitMQ nodes have joined the cluster")
+
+    def create_queue(self, queue):
+        """The generator declares the queue on the first node."""
+        return 0
 
     def amqp_nodes(self):
         """A queue's leader is the node on which it was declared, so the first node leads all queues."""

@@ -23,8 +23,8 @@ def enter_mount_namespace():
 class Disks:
     """Mounts file systems of one kind. The ExitStack `cleanup` deletes the program that serves their devices."""
 
-    def __init__(self, cleanup, delay_us, file_system="ext4"):
-        self.delay_us, self.file_system = delay_us, file_system
+    def __init__(self, cleanup, delay_us, file_system="ext4", mb_per_sec=0):
+        self.speed, self.file_system = [str(delay_us), str(mb_per_sec)], file_system
         self.dir = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="disks-")))
         flags = output("pkg-config", "--cflags", "--libs", "fuse3").split()
         output("cc", "-O2", ROOT / "tests/bench/device.c", "-o", self.dir / "device", *flags)
@@ -37,7 +37,7 @@ class Disks:
         device.touch()
         os.truncate(image, IMAGE_BYTES)
         output(*MKFS[self.file_system].split(), image)
-        spawn(cleanup, self.dir / "device", image, str(self.delay_us), device)
+        spawn(cleanup, self.dir / "device", image, *self.speed, device)
         wait_for("the device", lambda: device.stat().st_size > 0)
         cleanup.callback(output, "umount", "--lazy", device)
         output("mount", "--mkdir", "-o", "loop", device, directory)

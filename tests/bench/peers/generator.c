@@ -1,13 +1,16 @@
-/* The load generator of the comparison with other brokers. tests/bench/peers/run starts it with
+/* The load generator of the comparison with other brokers. brokers.py starts it with
  * these arguments, and reads its result as one JSON object:
  *
- *   protocol=NAME queue=NAME ca=FILE port0=N port1=N port2=N pid0=N pid1=N pid2=N
+ *   protocol=NAME queue=NAME ca=FILE port0=N port1=N port2=N pid0=N pid1=N pid2=N size=N
  *   clients=N window=N messages=N ms=N   N publishers and N consumers, until either limit is met
+ *   rate=N ms=N                          one publisher at a fixed rate per second, and one consumer
  *   idle=N ms=N                          the servers' memory for N connections, after that time
  *
  * Publisher i and consumer i connect to node i modulo 3. All protocols share one thread and the
  * same I/O code, and use no client library, so that the client costs about the same for each. */
 #include "tests/bench/peers/generator.h"
+
+#include "base/minmax.h"
 
 #include <fcntl.h>
 #include <inttypes.h>
@@ -16,6 +19,7 @@
 #include <openssl/rand.h>
 #include <openssl/ssl.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <unistd.h>
 
 #define NODES        3
@@ -24,7 +28,11 @@
 #define READ_BYTES   65536
 /* Publishers pause at this backlog, so that the measured rate is sustainable. */
 #define BACKLOG_MAX  100000
-#define FILLER_BYTES (PEER_BODY_BYTES - LOAD_NUMBER_BYTES)
+/* A body and its fields must fit in one frame of each protocol. */
+#define BODY_MAX     49152
+#define POLL_US      100000
+/* A broker that is this far behind a fixed rate cannot sustain it. */
+#define OVERLOAD_US  3000000
 
 struct generator {
     char **options;
@@ -32,13 +40,19 @@ struct generator {
     SSL_CTX *tls;
     struct peer_client clients[CLIENTS_MAX];
     size_t client_count;
-    uint8_t filler[FILLER_BYTES + 1];
+    size_t body_bytes;
+    uint8_t filler[BODY_MAX + 1];
     uint64_t window;
     uint64_t published;
     uint64_t consumed;
     struct bytes is_delivered; /* One byte for each published message. */
     uint64_t publish_us;       /* The time of the latest publish. */
-    struct bytes latencies_us; /* The elements of a JSON array, if the window is 1. */
+    uint64_t rate;             /* The fixed number of publishes per second, or 0. */
+    uint64_t start_us;
+    /* These are the elements of JSON arrays. A window of 1 measures only the confirms. */
+    struct bytes confirms_us;
+    struct bytes deliveries_us;
+    struct bytes lateness_us;
 };
 
 static void
@@ -92,12 +106,33 @@ servers_resident_bytes(const struct generator *g)
     return sum;
 }
 
+/* Returns the time at which the fixed rate calls for a message. */
+static uint64_t
+planned_us(const struct generator *g, uint64_t number)
+{
+    return g->start_us + number * 1000000 / g->rate;
+}
+
+static void
+put_elapsed(struct bytes *samples, uint64_t since_us)
+{
+    bytes_printf(samples, "%s%" PRIu64, samples->size > 0 ? "," : "",
+                 clock_us(CLOCK_MONOTONIC) - since_us);
+}
+
+static void
+print_samples(const char *name, struct bytes *samples)
+{
+    bytes_put_u8(samples, '\0');
+    printf(",\"%s\":[%s]", name, (const char *)samples->data);
+}
+
 void
 generator_put_body(struct peer_client *client)
 {
     struct generator *g = client->generator;
     load_put_number(&client->out, g->published++);
-    bytes_put(&client->out, g->filler, FILLER_BYTES);
+    bytes_put(&client->out, g->filler, g->body_bytes - LOAD_NUMBER_BYTES);
     bytes_put_u8(&g->is_delivered, false);
     client->published++;
     g->publish_us = clock_us(CLOCK_MONOTONIC);
@@ -108,23 +143,26 @@ generator_confirm(struct peer_client *client, uint64_t count)
 {
     struct generator *g = client->generator;
     check(count <= client->published - client->confirmed, g, "a confirm has no publish");
-    client->confirmed += count;
+    for (uint64_t i = 0; i < count && g->rate != 0; i++)
+        put_elapsed(&g->confirms_us, planned_us(g, client->confirmed + i));
     if (g->window == 1)
-        bytes_printf(&g->latencies_us, "%s%" PRIu64, g->latencies_us.size > 0 ? "," : "",
-                     clock_us(CLOCK_MONOTONIC) - g->publish_us);
+        put_elapsed(&g->confirms_us, g->publish_us);
+    client->confirmed += count;
 }
 
 void
 generator_deliver(struct peer_client *client, struct slice body)
 {
     struct generator *g = client->generator;
-    require(body.size == PEER_BODY_BYTES &&
-                memcmp(body.data + LOAD_NUMBER_BYTES, g->filler, FILLER_BYTES) == 0,
+    require(body.size == g->body_bytes && memcmp(body.data + LOAD_NUMBER_BYTES, g->filler,
+                                                 body.size - LOAD_NUMBER_BYTES) == 0,
             "a body was altered", body);
     uint64_t number = load_get_number(body.data);
     require(number < g->published && !g->is_delivered.data[number], "unexpected delivery", body);
     g->is_delivered.data[number] = true;
     g->consumed++;
+    if (g->rate != 0)
+        put_elapsed(&g->deliveries_us, planned_us(g, number));
 }
 
 static void
@@ -172,9 +210,9 @@ client_read(struct peer_client *c)
     }
 }
 
-/* Writes the output of all clients, and handles the input that arrives within 100 ms. */
+/* Writes the output of all clients, and handles the input that arrives within wait_us. */
 static void
-exchange(struct generator *g)
+exchange(struct generator *g, uint64_t wait_us)
 {
     struct pollfd fds[CLIENTS_MAX];
     size_t count = g->client_count;
@@ -184,7 +222,8 @@ exchange(struct generator *g)
         fds[i] =
             (struct pollfd){SSL_get_fd(c->ssl), c->out.size > 0 ? POLLIN | POLLOUT : POLLIN, 0};
     }
-    check(count > 0 && poll(fds, count, 100) >= 0, g, "cannot poll");
+    const struct timespec timeout = {.tv_nsec = (long)min_u64(wait_us, POLL_US) * 1000};
+    check(count > 0 && ppoll(fds, count, &timeout, NULL) >= 0, g, "cannot poll");
     for (size_t i = 0; i < count; i++)
         if (fds[i].revents != 0)
             client_read(&g->clients[i]);
@@ -220,13 +259,14 @@ add_clients(struct generator *g, enum peer_role role, uint64_t count)
             .generator = g,
             .options = g->options,
             .queue = load_option(g->options, "queue"),
+            .body_bytes = g->body_bytes,
             .number = g->client_count++,
             .role = role,
             .ssl = connect_node(g, i),
         };
         g->protocol->open(c);
         while (!c->is_ready)
-            exchange(g);
+            exchange(g, POLL_US);
     }
 }
 
@@ -257,12 +297,39 @@ measure_load(struct generator *g, uint64_t duration_us)
     uint64_t cpu_us = servers_cpu_us(g);
     uint64_t start_us = clock_us(CLOCK_MONOTONIC);
     while (publish(g, clock_us(CLOCK_MONOTONIC) - start_us < duration_us ? messages : 0))
-        exchange(g);
-    bytes_put_u8(&g->latencies_us, '\0');
-    printf("{\"messages\":%" PRIu64 ",\"us\":%" PRIu64 ",\"cpu_us\":%" PRIu64
-           ",\"latencies_us\":[%s]}\n",
-           g->consumed, clock_us(CLOCK_MONOTONIC) - start_us, servers_cpu_us(g) - cpu_us,
-           (const char *)g->latencies_us.data);
+        exchange(g, POLL_US);
+    printf("{\"messages\":%" PRIu64 ",\"us\":%" PRIu64 ",\"cpu_us\":%" PRIu64, g->consumed,
+           clock_us(CLOCK_MONOTONIC) - start_us, servers_cpu_us(g) - cpu_us);
+    print_samples("confirms_us", &g->confirms_us);
+    printf("}\n");
+}
+
+/* Publishes at the planned times, whether or not the earlier messages are confirmed. */
+static void
+measure_latency(struct generator *g, uint64_t duration_us)
+{
+    uint64_t messages = g->rate * duration_us / 1000000;
+    bool is_overloaded = false;
+    add_clients(g, PEER_CONSUMER, 1);
+    add_clients(g, PEER_PUBLISHER, 1);
+    struct peer_client *publisher = &g->clients[1];
+    (void)prctl(PR_SET_TIMERSLACK, 1);
+    g->start_us = clock_us(CLOCK_MONOTONIC);
+    for (uint64_t finished = 0; finished < messages && !is_overloaded;) {
+        uint64_t now_us = clock_us(CLOCK_MONOTONIC);
+        while (g->published < messages && planned_us(g, g->published) <= now_us) {
+            put_elapsed(&g->lateness_us, planned_us(g, g->published));
+            g->protocol->publish(publisher);
+        }
+        exchange(g, g->published < messages ? planned_us(g, g->published) - now_us : POLL_US);
+        finished = min_u64(publisher->confirmed, g->consumed);
+        is_overloaded = now_us > planned_us(g, finished) + OVERLOAD_US;
+    }
+    printf("{\"is_overloaded\":%s", is_overloaded ? "true" : "false");
+    print_samples("confirms_us", &g->confirms_us);
+    print_samples("deliveries_us", &g->deliveries_us);
+    print_samples("lateness_us", &g->lateness_us);
+    printf("}\n");
 }
 
 /* Opens more idle connections, and returns the servers' resident bytes after a pause. */
@@ -272,14 +339,14 @@ add_idle_clients(struct generator *g, uint64_t count, uint64_t pause_us)
     add_clients(g, PEER_IDLE, count);
     uint64_t end_us = clock_us(CLOCK_MONOTONIC) + pause_us;
     while (clock_us(CLOCK_MONOTONIC) < end_us)
-        exchange(g);
+        exchange(g, POLL_US);
     return servers_resident_bytes(g);
 }
 
 static const struct peer_protocol *
 find_protocol(const char *name)
 {
-    const struct peer_protocol *all[] = {&PEER_HOLDFAST, &PEER_NATS};
+    const struct peer_protocol *all[] = {&PEER_AMQP, &PEER_HOLDFAST, &PEER_NATS};
     for (size_t i = 0; name != NULL && i < sizeof all / sizeof all[0]; i++)
         if (strcmp(name, all[i]->name) == 0)
             return all[i];
@@ -301,13 +368,19 @@ main(int argc, char **argv)
     SSL_CTX_set_mode(g.tls, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     SSL_CTX_set_read_ahead(g.tls, 1);
 
-    uint8_t noise[FILLER_BYTES / 4 * 3];
+    g.body_bytes = load_number_option(argv, "size", 1024);
+    check(g.body_bytes >= LOAD_NUMBER_BYTES && g.body_bytes <= BODY_MAX, &g,
+          "the size is out of range");
+    uint8_t noise[BODY_MAX / 4 * 3];
     check(RAND_bytes(noise, sizeof noise) == 1, &g, "cannot get random bytes");
     (void)EVP_EncodeBlock(g.filler, noise, sizeof noise);
 
     uint64_t duration_us = 1000 * load_number_option(argv, "ms", 60000);
     uint64_t idle = load_number_option(argv, "idle", 0);
-    if (idle == 0) {
+    g.rate = load_number_option(argv, "rate", 0);
+    if (g.rate != 0) {
+        measure_latency(&g, duration_us);
+    } else if (idle == 0) {
         measure_load(&g, duration_us);
     } else {
         long before = add_idle_clients(&g, WARM_CLIENTS, duration_us / 3);

@@ -5,8 +5,7 @@
 
 #include "tests/bench/load.h"
 
-#define PEER_BODY_BYTES 1024
-#define PEER_PREFETCH   256
+#define PEER_PREFETCH 256
 
 enum peer_role {
     PEER_PUBLISHER,
@@ -18,6 +17,7 @@ struct peer_client {
     struct generator *generator;
     char **options; /* The program's arguments, for load_option(). */
     const char *queue;
+    size_t body_bytes;
     size_t number;
     enum peer_role role;
     struct ssl_st *ssl;
@@ -31,6 +31,7 @@ struct peer_client {
     uint64_t durability;   /* Holdfast: the durability of each publish. */
     uint64_t pending_acks; /* Holdfast: the acks without a reply. */
     uint64_t requested;    /* NATS: the messages that were pulled and have not arrived. */
+    uint64_t delivery_tag; /* AMQP: the tag of the delivery whose body comes next. */
 };
 
 /* The functions append their output to client->out. */
@@ -43,9 +44,9 @@ struct peer_protocol {
     void (*publish)(struct peer_client *client);
 };
 
-extern const struct peer_protocol PEER_HOLDFAST, PEER_NATS;
+extern const struct peer_protocol PEER_AMQP, PEER_HOLDFAST, PEER_NATS;
 
-/* Appends the next message's PEER_BODY_BYTES, which need no escaping in JSON, to client->out. */
+/* Appends the next message's body_bytes, which need no escaping in JSON, to client->out. */
 void generator_put_body(struct peer_client *client);
 /* Records that the server has confirmed `count` more publishes of the client. */
 void generator_confirm(struct peer_client *client, uint64_t count);

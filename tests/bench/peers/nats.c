@@ -76,8 +76,8 @@ parse(struct peer_client *c, struct slice input)
 static void
 publish(struct peer_client *c)
 {
-    bytes_printf(&c->out, "PUB s.%s _INBOX.%s%zu.%" PRIu64 " %d\r\n", c->queue, c->queue, c->number,
-                 c->published, PEER_BODY_BYTES);
+    bytes_printf(&c->out, "PUB s.%s _INBOX.%s%zu.%" PRIu64 " %zu\r\n", c->queue, c->queue,
+                 c->number, c->published, c->body_bytes);
     generator_put_body(c);
     bytes_put_text(&c->out, "\r\n");
 }
