@@ -9,7 +9,10 @@
  * A new segment is filled with zeros (prepare.c) in the intervals between other jobs. The filling
  * ends early at the job's deadline, or if the log needs the segment, which the request for the
  * following segment shows. The writer gets a segment only after that, so zeros never overwrite a
- * record. */
+ * record.
+ *
+ * A commit can wait in the device behind a piece of zeros, or behind the discard of a deleted file.
+ * A pause therefore follows each of them. */
 #include "raft/disk/internal.h"
 
 #include "base/mem.h"
@@ -21,14 +24,14 @@
 #include <string.h>
 #include <unistd.h>
 
-#define FULL_CHECK_MS     200
+#define FULL_CHECK_MS  200
 /* The interval between checks of the free space, which other processes can also use
  * up. */
-#define SPACE_CHECK_MS    1000
-/* The pause after a piece of zeros is this multiple of its duration, so that zeros take at most a
- * quarter of a slow device's time. */
-#define FILL_PAUSE_FACTOR 3
-#define FILL_PAUSE_MAX_MS 200
+#define SPACE_CHECK_MS 1000
+/* The pause after a piece of zeros or a deletion is this multiple of its duration, so that they
+ * take at most a quarter of a slow device's time. */
+#define PAUSE_FACTOR   3
+#define PAUSE_MAX_MS   200
 
 struct background {
     struct disk *d;
@@ -36,7 +39,7 @@ struct background {
     struct disk_job **last;
     struct disk_job *prepare;     /* The segments to create, oldest first. */
     struct disk_preparation next; /* The file of the first job in `prepare`. */
-    uint64_t fill_at_ms;          /* The time for its next piece of zeros. */
+    uint64_t resume_at_ms;        /* The time for the next piece of zeros or deletion. */
     struct disk_snapshot_writer *local;
     struct disk_snapshot_writer *incoming;
     uint64_t check_at_ms; /* The time of the next free space check. */
@@ -92,6 +95,15 @@ receive_jobs(struct background *h)
     }
 }
 
+/* Starts the pause after work that began at began_us. */
+static void
+begin_pause(struct background *h, uint64_t began_us)
+{
+    uint64_t ended_us = now_monotonic_us();
+    uint64_t pause_us = min_u64(PAUSE_FACTOR * (ended_us - began_us), PAUSE_MAX_MS * 1000);
+    h->resume_at_ms = (ended_us + pause_us) / 1000;
+}
+
 /* Writes a piece of zeros if one is due. Returns true if more pieces are to follow. */
 static bool
 continue_filling(struct background *h, const struct disk_job *job)
@@ -99,13 +111,10 @@ continue_filling(struct background *h, const struct disk_job *job)
     uint64_t began_us = now_monotonic_us();
     if (began_us / 1000 >= job->fill_until_ms || job->mail.next != NULL)
         return false;
-    if (began_us / 1000 < h->fill_at_ms)
+    if (began_us / 1000 < h->resume_at_ms)
         return true;
     bool has_more = disk_prepare_fill(h->d, &h->next);
-    uint64_t ended_us = now_monotonic_us();
-    uint64_t pause_us =
-        min_u64(FILL_PAUSE_FACTOR * (ended_us - began_us), FILL_PAUSE_MAX_MS * 1000);
-    h->fill_at_ms = (ended_us + pause_us) / 1000;
+    begin_pause(h, began_us);
     return has_more;
 }
 
@@ -155,7 +164,7 @@ run_job(struct background *h, struct disk_job *job)
     switch (job->kind) {
     case JOB_REMOVE_SEGMENT:
         /* Segments are deleted oldest first, so a crash leaves a suffix of the log. */
-        if (disk_delete_segment(h->d->log_fd, job->segment) != 0)
+        if (disk_delete_segment(&h->d->sys, h->d->log_fd, job->segment) != 0)
             disk_report_failure(h->d, "deleting a log segment", errno);
         break;
     case JOB_SNAPSHOT_BEGIN:
@@ -204,15 +213,34 @@ maintain_reserve(struct background *h)
     h->check_at_ms = now_ms + (atomic_load(&h->d->is_full) ? FULL_CHECK_MS : SPACE_CHECK_MS);
 }
 
+static bool
+is_deletion(const struct disk_job *job)
+{
+    return job->kind == JOB_REMOVE_SEGMENT || job->kind == JOB_SNAPSHOT_REMOVE;
+}
+
+/* Returns true if the first job may run. Deletions ignore the pause if the disk is full or another
+ * job waits behind them. They therefore cannot fall behind the log by more than one snapshot. */
+static bool
+is_job_due(const struct background *h)
+{
+    for (const struct disk_job *job = h->first; job != NULL;
+         job = (struct disk_job *)job->mail.next)
+        if (!is_deletion(job))
+            return true;
+    return h->first != NULL &&
+           (atomic_load(&h->d->is_full) || now_monotonic_ms() >= h->resume_at_ms);
+}
+
 static void
 wait_for_mail(struct background *h)
 {
     uint64_t wait_ms = atomic_load(&h->d->is_full) ? FULL_CHECK_MS : SPACE_CHECK_MS;
-    if (h->next.fd >= 0) {
-        uint64_t now_ms = now_monotonic_ms();
-        wait_ms = h->fill_at_ms - min_u64(h->fill_at_ms, now_ms);
+    if (h->next.fd >= 0 || h->first != NULL) {
+        uint64_t deadline_ms = h->next.fd >= 0 ? h->prepare->fill_until_ms : UINT64_MAX;
+        wait_ms = excess_u64(min_u64(h->resume_at_ms, deadline_ms), now_monotonic_ms());
     }
-    if (h->first == NULL && (wait_ms > 0 || is_failed(h)))
+    if (!is_job_due(h) && (wait_ms > 0 || is_failed(h)))
         (void)disk_wait_wakeup(&h->d->background, is_failed(h) ? 0 : wait_ms);
 }
 
@@ -223,13 +251,16 @@ step(struct background *h)
     create_segments(h);
     maintain_reserve(h);
     struct disk_job *job = h->first;
-    if (job == NULL || h->is_quitting)
+    if (!is_job_due(h) || h->is_quitting)
         return;
     h->first = (struct disk_job *)job->mail.next;
     if (h->first == NULL)
         h->last = &h->first;
+    uint64_t began_us = now_monotonic_us();
     if (!is_failed(h))
         run_job(h, job);
+    if (is_deletion(job))
+        begin_pause(h, began_us);
     disk_job_free(job);
 }
 

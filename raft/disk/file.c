@@ -181,11 +181,11 @@ disk_open_listing(int dir_fd, const char *name)
 }
 
 int
-disk_delete_segment(int log_fd, uint64_t number)
+disk_delete_segment(const struct disk_sys *sys, int log_fd, uint64_t number)
 {
     char name[DISK_NAME_MAX];
     disk_segment_name(number, name);
-    return unlinkat(log_fd, name, 0) != 0 && errno != ENOENT ? -1 : fsync(log_fd);
+    return unlinkat(log_fd, name, 0) != 0 && errno != ENOENT ? -1 : sys->fsync(log_fd);
 }
 
 /* Closes and deletes a temporary file after a failure. Returns -1 and preserves errno. */

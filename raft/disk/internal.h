@@ -394,7 +394,7 @@ void disk_close_fd(int fd);
 /* Opens a directory for readdir(). Returns NULL with errno set on failure. */
 DIR *disk_open_listing(int dir_fd, const char *name);
 /* Deletes a segment durably. A missing segment is not an error. */
-int disk_delete_segment(int log_fd, uint64_t number);
+int disk_delete_segment(const struct disk_sys *sys, int log_fd, uint64_t number);
 /* Creates or replaces a file atomically and durably. */
 int disk_replace_file(
     const struct disk_sys *sys, int dir_fd, const char *name, const void *data, size_t size);

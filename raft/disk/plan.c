@@ -14,11 +14,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#define RECORDS_PER_JOB   256
+#define RECORDS_PER_JOB 256
 /* At most this part of a segment stays unused because the next record does not fit. */
-#define UNUSED_DIVISOR    4
-/* A log that grows faster fills a segment of the default size within two seconds. */
-#define FAST_BYTES_PER_MS 8192
+#define UNUSED_DIVISOR  4
 
 static enum status
 op_write_term(void *ctx, uint64_t term, uint64_t vote)
@@ -65,17 +63,14 @@ disk_add_segment(struct disk *d, uint64_t number, uint64_t salt, uint64_t bytes)
 }
 
 /* Returns until when a new segment may be filled with zeros (prepare.c), according to the growth of
- * the last one. A fast log gets none, because it needs the device's bandwidth. Otherwise half of a
- * segment's lifetime remains for finishing it, so that the writer does not wait. */
+ * the last one. Half of a segment's lifetime remains for finishing it, so that the writer does not
+ * wait. With the pauses of background.c, zeros thus take at most an eighth of the device's time. */
 static uint64_t
 fill_deadline(const struct disk *d, uint64_t now_ms)
 {
-    uint64_t elapsed_ms = now_ms - d->segment_begin_ms;
-    if (d->offset / FAST_BYTES_PER_MS > elapsed_ms)
-        return 0;
     if (d->offset < d->segment_bytes / 2) /* A start or a snapshot has ended the segment. */
         return UINT64_MAX;
-    return now_ms + elapsed_ms / 2;
+    return now_ms + (now_ms - d->segment_begin_ms) / 2;
 }
 
 void

@@ -240,7 +240,7 @@ settle_segments(struct disk *d, struct disk_scan *s, bool is_discarded)
 {
     size_t keep = s->has_record && !is_discarded ? s->tail + 1 : 0;
     for (size_t i = s->segment_count; i-- > keep;)
-        if (disk_delete_segment(d->log_fd, s->segments[i].number) != 0)
+        if (disk_delete_segment(&d->sys, d->log_fd, s->segments[i].number) != 0)
             return -1;
     if (keep > 0 && settle_tail(d, s) != 0)
         return -1;

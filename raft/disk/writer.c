@@ -279,7 +279,7 @@ static bool
 delete_segment(struct disk *d, uint64_t number)
 {
     disk_begin_busy(d, DISK_BUSY_WRITER);
-    bool is_done = disk_delete_segment(d->log_fd, number) == 0;
+    bool is_done = disk_delete_segment(&d->sys, d->log_fd, number) == 0;
     disk_end_busy(d, DISK_BUSY_WRITER);
     return is_done;
 }

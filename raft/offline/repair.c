@@ -358,7 +358,7 @@ truncate_log(struct disk *d, const struct disk_repair *m)
             is_dropped = number > m->truncate_segment ||
                          (number == m->truncate_segment && m->truncate_offset == 0);
         if (is_dropped)
-            rv = disk_delete_segment(d->log_fd, number);
+            rv = disk_delete_segment(&d->sys, d->log_fd, number);
     }
     disk_scan_fini(&s);
     if (rv != 0 || m->truncate_segment == 0 || m->truncate_offset == 0)

@@ -1,8 +1,9 @@
-/* Tests how new segments are filled with zeros. The drill `flushes` checks the effect on real file
- * systems. */
+/* Tests how new segments are filled with zeros, and the pauses between zeros and deletions. The
+ * drill `flushes` checks the effect of the zeros on real file systems. */
 #include "tests/unit/raft/diskrig.h"
 #include "tests/unit/raft/suites.h"
 
+#include "base/now.h"
 #include "raft/disk/internal.h"
 
 #include <errno.h>
@@ -13,6 +14,7 @@
 
 #define SEGMENT_BYTES (1u << 20)
 #define PIECE_BYTES   (256u << 10)
+#define SLOW_MS       50
 
 static struct diskrig g;
 static _Atomic uint64_t zero_bytes;
@@ -21,6 +23,8 @@ static _Atomic uint64_t second_zero_bytes; /* The zeros of the second file. */
 static _Atomic uint64_t pause_at_bytes;    /* The piece that follows this many zeros waits. */
 static _Atomic bool is_paused;
 static _Atomic int fail_errno;
+static _Atomic unsigned delay_ms; /* The time that is added to a piece of zeros and a deletion. */
+static _Atomic unsigned deletions;
 static _Atomic unsigned partial_blocks; /* The writes of records that end within a new block. */
 
 static bool
@@ -41,6 +45,7 @@ my_pwrite(int fd, const void *data, size_t size, off_t offset)
         is_paused = true;
         usleep(1000);
     }
+    usleep(delay_ms * 1000);
     files += offset == 0;
     zero_bytes += size;
     second_zero_bytes += files == 2 ? size : 0;
@@ -58,7 +63,17 @@ my_pwritev(int fd, const struct iovec *iov, int count, off_t offset)
     return size;
 }
 
-static const struct disk_sys sys = {.pwrite = my_pwrite, .pwritev = my_pwritev};
+/* Only a deletion calls this function in these tests. It omits the real fsync. */
+static int
+my_fsync(int fd)
+{
+    (void)fd;
+    usleep(delay_ms * 1000);
+    deletions++;
+    return 0;
+}
+
+static const struct disk_sys sys = {.pwrite = my_pwrite, .pwritev = my_pwritev, .fsync = my_fsync};
 
 static void
 setup(void)
@@ -73,6 +88,8 @@ setup(void)
     pause_at_bytes = UINT64_MAX;
     is_paused = false;
     fail_errno = 0;
+    delay_ms = 0;
+    deletions = 0;
 }
 
 static void
@@ -109,6 +126,14 @@ fill_segment(void)
         diskrig_submit(&g, SEGMENT_BYTES / 5, true);
         diskrig_poll(&g, 0);
     }
+}
+
+/* Segment 0 does not exist, which a deletion accepts. */
+static void
+post_deletions(unsigned count)
+{
+    for (unsigned i = 0; i < count; i++)
+        disk_post(&g.disk->background, disk_job_new(JOB_REMOVE_SEGMENT, 0));
 }
 
 static void
@@ -151,20 +176,45 @@ START_TEST(filling_ends_when_the_log_needs_the_segment)
 }
 END_TEST
 
-/* The clock is real, so a descheduled test can make a segment look slow. One fast one suffices. */
-START_TEST(a_fast_log_is_not_written_twice)
+/* A descheduled test lengthens the measured lifetime, and so can only raise the limit. */
+START_TEST(zeros_take_at_most_an_eighth_of_the_time_of_a_slow_device)
+{
+    if (!can_fill())
+        return;
+    uint64_t began_ms = now_monotonic_ms();
+    ck_assert_int_eq(diskrig_open(&g), ST_OK);
+    diskrig_await(&g, is_next_ready());
+    delay_ms = SLOW_MS;
+    usleep(6 * SLOW_MS * 1000);
+    uint64_t before = zero_bytes;
+    fill_segment();
+    uint64_t lifetime_ms = now_monotonic_ms() - began_ms;
+    diskrig_await(&g, is_next_ready());
+    ck_assert_uint_le((zero_bytes - before) / PIECE_BYTES, 1 + lifetime_ms / 8 / (SLOW_MS - 1));
+    check_log_survives();
+}
+END_TEST
+
+START_TEST(a_pause_follows_the_deletion_of_a_segment)
 {
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
-    bool was_skipped = false;
-    for (int i = 0; i < 50 && !was_skipped; i++) {
-        fill_segment();
-        diskrig_await(&g, is_next_ready());
-        uint64_t before = zero_bytes;
-        fill_segment();
-        diskrig_await(&g, is_next_ready());
-        was_skipped = zero_bytes == before;
-    }
-    ck_assert(was_skipped);
+    diskrig_await(&g, is_next_ready());
+    delay_ms = SLOW_MS;
+    uint64_t began_ms = now_monotonic_ms();
+    post_deletions(3);
+    diskrig_await(&g, deletions == 3);
+    ck_assert_uint_ge(now_monotonic_ms() - began_ms, 2 * (4 * SLOW_MS - 1));
+}
+END_TEST
+
+/* With their pauses, the deletions would take longer than diskrig_await() waits. */
+START_TEST(deletions_do_not_pause_while_a_snapshot_waits_behind_them)
+{
+    ck_assert_int_eq(diskrig_open(&g), ST_OK);
+    delay_ms = SLOW_MS;
+    post_deletions(55);
+    disk_ops.snapshot_cancel(g.disk);
+    diskrig_await(&g, deletions == 55);
 }
 END_TEST
 
@@ -227,7 +277,9 @@ suite_disk_zeros(void)
     tcase_add_checked_fixture(t, setup, teardown);
     tcase_add_test(t, the_first_segment_and_its_successors_are_filled_before_their_use);
     tcase_add_test(t, filling_ends_when_the_log_needs_the_segment);
-    tcase_add_test(t, a_fast_log_is_not_written_twice);
+    tcase_add_test(t, zeros_take_at_most_an_eighth_of_the_time_of_a_slow_device);
+    tcase_add_test(t, a_pause_follows_the_deletion_of_a_segment);
+    tcase_add_test(t, deletions_do_not_pause_while_a_snapshot_waits_behind_them);
     tcase_add_test(t, the_disk_does_not_count_as_full_while_a_segment_is_filled);
     tcase_add_test(t, a_stop_deletes_the_segment_that_is_being_filled);
     tcase_add_loop_test(t, a_segment_that_cannot_be_filled_is_used_as_it_is, 0, 2);
