@@ -289,7 +289,8 @@ replica_open(const struct replica_options *options,
     r->id = options->rlog.id;
     r->history_random = options->history_random;
     r->election_ms = options->rlog.election_ms;
-    snapshotter_init(&r->snapshotter, options->snapshot_bytes, options->broker.messages_bytes);
+    snapshotter_init(&r->snapshotter, options->snapshot_bytes, options->broker.messages_bytes,
+                     options->rlog.seed);
     r->now_ms = r->last_iteration_ms = now_ms;
     r->time.id = r->id;
     r->time.wall = (struct clock_sample){own_wall_ms, now_ms};

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "broker/core/work.h"
+#include "queue/snapshot/digest.h"
 #include "store/store.h"
 
 #include <assert.h>
@@ -30,6 +31,9 @@
 /* A voter is absent after this much silence, which is several keepalive intervals. If the leader
  * fails when it returns, nothing commits until it has received the log that it has missed. */
 #define ABSENT_MS          10000
+/* The log counts as longer by a random part, which is below 1/JITTER_DIVISOR. */
+#define JITTER_DIVISOR     8
+#define JITTER_STEPS       128
 
 uint64_t
 snapshotter_min_bytes(uint64_t configured_bytes, uint64_t capacity_bytes)
@@ -39,12 +43,13 @@ snapshotter_min_bytes(uint64_t configured_bytes, uint64_t capacity_bytes)
 }
 
 void
-snapshotter_init(struct snapshotter *m, uint64_t min_bytes, uint64_t budget_bytes)
+snapshotter_init(struct snapshotter *m, uint64_t min_bytes, uint64_t budget_bytes, uint64_t seed)
 {
     uint64_t entries = budget_bytes != 0 ? budget_bytes / ENTRY_BUDGET_BYTES : LOG_ENTRIES_MAX;
     *m = (struct snapshotter){.min_bytes = snapshotter_min_bytes(min_bytes, 0),
                               .max_entries = min_u64(entries, LOG_ENTRIES_MAX),
-                              .budget_entries = entries};
+                              .budget_entries = entries,
+                              .seed = seed};
 }
 
 static uint64_t
@@ -76,16 +81,26 @@ snapshotter_due_bytes(const struct snapshotter *m,
     return max_u64(min_bytes, min_u64(wanted_bytes, long_log_max_bytes(free_bytes)));
 }
 
+/* Returns a length of the log plus the jitter, which changes with each snapshot. */
+static uint64_t
+add_jitter(const struct snapshotter *m, uint64_t length)
+{
+    uint64_t steps = digest_mix(m->seed, m->index) % JITTER_STEPS;
+    return length + length * steps / JITTER_STEPS / JITTER_DIVISOR;
+}
+
 bool
 snapshotter_is_due(const struct snapshotter *m, const struct rlog *rlog, const struct state *state)
 {
     if (m->snapshot != NULL || rlog_snapshot_is_running(rlog))
         return false;
-    return m->is_wanted || rlog_missed_bytes(rlog, ABSENT_MS) >= short_log_bytes(m) ||
-           rlog_log_bytes(rlog) >=
-               snapshotter_due_bytes(
-                   m, account_admitted_bytes(&state->accounts.sum) + state->outcomes.used_bytes,
-                   state->queue_count, rlog_log_entries(rlog), rlog_free_bytes(rlog));
+    if (m->is_wanted || rlog_missed_bytes(rlog, ABSENT_MS) >= short_log_bytes(m))
+        return true;
+    uint64_t state_bytes =
+        account_admitted_bytes(&state->accounts.sum) + state->outcomes.used_bytes;
+    return add_jitter(m, rlog_log_bytes(rlog)) >=
+           snapshotter_due_bytes(m, state_bytes, state->queue_count,
+                                 add_jitter(m, rlog_log_entries(rlog)), rlog_free_bytes(rlog));
 }
 
 static void

@@ -15,6 +15,7 @@ struct snapshotter {
     uint64_t min_bytes;        /* The minimum log growth between snapshots. */
     uint64_t max_entries;      /* The number of log entries that ends a postponement. */
     uint64_t budget_entries;   /* The number of log entries that the memory budget allows. */
+    uint64_t seed;             /* The random seed for the jitter of snapshotter_is_due(). */
     uint64_t index;            /* The log index of the snapshot. */
     uint64_t bytes;            /* The size of the current snapshot so far, or of the last one. */
     uint64_t snapshots_total;  /* Snapshots that were completely encoded. */
@@ -42,8 +43,9 @@ struct snapshotter {
  * capacity_bytes is 0 if the size of the file system is unknown. */
 uint64_t snapshotter_min_bytes(uint64_t configured_bytes, uint64_t capacity_bytes);
 /* Initializes the snapshotter. A min_bytes of 0 selects the default of 64 MiB. budget_bytes is the
- * node's memory budget, or 0 for none. */
-void snapshotter_init(struct snapshotter *m, uint64_t min_bytes, uint64_t budget_bytes);
+ * node's memory budget, or 0 for none. Each node needs a different seed. */
+void
+snapshotter_init(struct snapshotter *m, uint64_t min_bytes, uint64_t budget_bytes, uint64_t seed);
 /* Returns the log growth after which the next snapshot is due. It is at least m->min_bytes and the
  * size of the last snapshot. A large snapshot is postponed further, so that it adds at most a fifth
  * to the writes. That requires enough free disk space, fewer than m->max_entries entries since the
@@ -56,7 +58,10 @@ uint64_t snapshotter_due_bytes(const struct snapshotter *m,
                                uint64_t free_bytes);
 /* Returns true if no snapshot is being written, and either m->is_wanted is set or the log has grown
  * by snapshotter_due_bytes(). A postponement also ends when a voter that has been silent for 10 s
- * has missed as much log as the last snapshot's size and m->min_bytes. */
+ * has missed as much log as the last snapshot's size and m->min_bytes.
+ *
+ * Each snapshot is due earlier by a random part of up to a ninth, so that the nodes do not write
+ * their snapshots and delete their logs at the same time. */
 bool
 snapshotter_is_due(const struct snapshotter *m, const struct rlog *rlog, const struct state *state);
 /* Begins a snapshot. state must be at the log's last applied entry. Returns false if

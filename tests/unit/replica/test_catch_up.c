@@ -473,7 +473,7 @@ START_TEST(the_log_for_peers_is_limited_by_free_space_and_memory)
     ck_assert_uint_eq(rlog->retention_max_bytes, 1000);
     ck_assert_uint_eq(rlog->retention_max_entries,
                       leader->node->replica->snapshotter.budget_entries);
-    snapshotter_init(&m, 0, UINT64_C(16) << 30);
+    snapshotter_init(&m, 0, UINT64_C(16) << 30, 0);
     ck_assert_uint_eq(m.budget_entries, 8u << 20);
 }
 END_TEST

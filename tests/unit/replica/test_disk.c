@@ -3,6 +3,7 @@
 #include "suites.h"
 #include "tests/unit/replica/three.h"
 
+#include "replica/internal.h"
 #include "replica/snapshot.h"
 
 static unsigned
@@ -83,6 +84,32 @@ START_TEST(a_requested_snapshot_is_taken_once_regardless_of_the_log_size)
         three_run(&t, 1000);
         ck_assert_uint_eq(status_of(n).snapshots_total, count);
     }
+    three_end(&t);
+}
+END_TEST
+
+START_TEST(the_nodes_take_their_snapshots_at_different_entries_and_never_late)
+{
+    enum { MIN_BYTES = 64 << 10, ROUNDS = 5 };
+    struct three t;
+    unsigned together = 0;
+    three_start(&t);
+    struct broker *broker = replica_broker(three_leader(&t)->replica);
+    three_run(&t, 100);
+    for (int i = 0; i < NODES; i++)
+        t.nodes[i].replica->snapshotter.min_bytes = MIN_BYTES;
+    while (status_of(&t.nodes[0]).snapshots_total < ROUNDS) {
+        unsigned running = 0;
+        (void)broker_barrier(broker);
+        three_run(&t, 10);
+        for (int i = 0; i < NODES; i++) {
+            const struct replica *r = t.nodes[i].replica;
+            ck_assert_uint_lt(rlog_log_bytes(r->rlog), MIN_BYTES);
+            running += r->snapshotter.index == r->last_applied;
+        }
+        together += running > 1;
+    }
+    ck_assert_uint_eq(together, 0);
     three_end(&t);
 }
 END_TEST
@@ -277,7 +304,7 @@ static const struct due_case {
 START_TEST(a_snapshot_of_many_queues_counts_as_large)
 {
     struct snapshotter m;
-    snapshotter_init(&m, 0, 0);
+    snapshotter_init(&m, 0, 0, 0);
     m.bytes = 50u << 20;
     ck_assert_uint_eq(snapshotter_due_bytes(&m, m.bytes, 102400, 1, UINT64_MAX), 1000u << 20);
     ck_assert_uint_eq(snapshotter_due_bytes(&m, m.bytes, 102400, 1, 900u << 20), 64u << 20);
@@ -288,7 +315,7 @@ START_TEST(a_large_snapshot_is_postponed_if_disk_and_memory_allow_it)
 {
     const struct due_case *c = &due_cases[_i];
     struct snapshotter m;
-    snapshotter_init(&m, c->min << 20, c->budget << 20);
+    snapshotter_init(&m, c->min << 20, c->budget << 20, 0);
     m.bytes = c->snapshot << 20;
     ck_assert_uint_eq(snapshotter_due_bytes(&m, c->state << 20, 1, c->entries, c->free << 20),
                       c->due << 20);
@@ -314,6 +341,7 @@ replica_disk_suite(void)
     tcase_add_test(t, a_leader_with_a_full_disk_transfers_leadership_once);
     tcase_add_test(t, a_leader_with_a_slow_disk_transfers_leadership_and_is_avoided);
     tcase_add_test(t, a_requested_snapshot_is_taken_once_regardless_of_the_log_size);
+    tcase_add_test(t, the_nodes_take_their_snapshots_at_different_entries_and_never_late);
     tcase_add_test(t, a_requested_snapshot_waits_until_its_index_is_applied);
     tcase_add_test(t, leadership_settles_if_every_leader_is_slow_until_one_hangs);
     tcase_add_test(t, a_snapshot_of_many_queues_counts_as_large);
