@@ -256,7 +256,9 @@ def on_page_content(content, page, config, files):
 
 def on_post_page(output, **_):
     """Names the theme's search dialog for screen readers."""
-    return output.replace('data-md-component="search" role="dialog"', 'data-md-component="search" role="dialog" aria-label="Search"')
+    return output.replace(
+        'data-md-component="search" role="dialog"', 'data-md-component="search" role="dialog" aria-label="Search"'
+    )
 
 
 on_post_template = on_post_page  # The page 404.html is a template.
