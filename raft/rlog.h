@@ -123,7 +123,7 @@ struct rlog_options {
      * voting after this many milliseconds without contact with a leader. The default
      * is 30000. */
     uint64_t grace_ms;
-    uint64_t seed; /* The random seed for election timeouts. */
+    uint64_t seed; /* The random seed for election timeouts and the times of snapshots. */
     /* True if the machine has crashed since the last clean stop. The node may have lost
      * acknowledged entries, so it starts in the recovering state, in which it neither
      * votes nor campaigns. */

@@ -12,7 +12,7 @@
  * record.
  *
  * A commit can wait in the device behind a piece of zeros, or behind the discard of a deleted file.
- * A pause therefore follows each of them. */
+ * A pause therefore follows each of them. After the pause, zeros come before deletions. */
 #include "raft/disk/internal.h"
 
 #include "base/mem.h"
@@ -264,6 +264,16 @@ step(struct background *h)
     disk_job_free(job);
 }
 
+/* Runs the deletions that wait for a pause. Their files would otherwise stay until the first
+ * snapshot after the next start. */
+static void
+finish_deletions(struct background *h)
+{
+    for (struct disk_job *job = h->first; job != NULL && is_deletion(job) && !is_failed(h);
+         job = (struct disk_job *)job->mail.next)
+        run_job(h, job);
+}
+
 void *
 disk_background_run(void *ctx)
 {
@@ -279,6 +289,7 @@ disk_background_run(void *ctx)
         step(h);
         disk_end_busy(h->d, DISK_BUSY_STEP);
     }
+    finish_deletions(h);
     disk_prepare_cancel(h->d, &h->next);
     disk_snapshot_writer_free(h->local);
     disk_snapshot_writer_free(h->incoming);

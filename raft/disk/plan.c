@@ -64,7 +64,8 @@ disk_add_segment(struct disk *d, uint64_t number, uint64_t salt, uint64_t bytes)
 
 /* Returns until when a new segment may be filled with zeros (prepare.c), according to the growth of
  * the last one. Half of a segment's lifetime remains for finishing it, so that the writer does not
- * wait. With the pauses of background.c, zeros thus take at most an eighth of the device's time. */
+ * wait. With the pauses of background.c, zeros take an eighth of a steadily loaded device's time
+ * at most. */
 static uint64_t
 fill_deadline(const struct disk *d, uint64_t now_ms)
 {

@@ -12,7 +12,7 @@
 
 struct snapshotter {
     struct snapshot *snapshot; /* The snapshot being encoded, or NULL. */
-    uint64_t min_bytes;        /* The minimum log growth between snapshots. */
+    uint64_t min_bytes;        /* The minimum log growth between snapshots, before jitter. */
     uint64_t max_entries;      /* The number of log entries that ends a postponement. */
     uint64_t budget_entries;   /* The number of log entries that the memory budget allows. */
     uint64_t seed;             /* The random seed for the jitter of snapshotter_is_due(). */

@@ -6,12 +6,13 @@ import { join } from "node:path";
 import { RESIDENT_BYTES, segmentFiles } from "./backlog.mjs";
 import { Over, server, sleep, tracer, until } from "./victim.mjs";
 
-// Three LARGE bodies exceed one segment of 16 MiB, and two more MEDIUM bodies reach snapshot-min-bytes. A few large
-// messages need few system calls. Each is deleted immediately, so the snapshot is small.
+// Three LARGE bodies exceed one segment of 16 MiB. A MEDIUM body then spans the range in which the snapshot can be due,
+// which is the last ninth of snapshot-min-bytes. A few large messages need few system calls. Each is deleted
+// immediately, so the snapshot has at most the last one.
 const LARGE = "x".repeat(5800000);
-const MEDIUM = "x".repeat(600000);
+const MEDIUM = "x".repeat(2600000);
 export const SET = {
-  "snapshot-min-bytes": 18300000,
+  "snapshot-min-bytes": 19900000,
   "max-ws-msg-len": 6 << 20,
   "election-timeout-ms": 400,
   "heartbeat-interval-ms": 50,
@@ -102,7 +103,7 @@ async function grow(w, child, ledger) {
   const was = (await w.status())?.snapshot_index ?? 0;
   const isThere = async () => (await w.status())?.snapshot_index > was;
   for (let round = 0; round < 5; round++) {
-    for (const body of [LARGE, LARGE, LARGE, MEDIUM, MEDIUM]) {
+    for (const body of [LARGE, LARGE, LARGE, MEDIUM]) {
       const id = await ledger.publish(w, child, 1, body);
       if (id) await ledger.remove(w, child, id);
     }

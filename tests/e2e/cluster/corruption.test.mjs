@@ -136,7 +136,7 @@ describe("three nodes", () => {
       return { file, at: readFileSync(file).lastIndexOf("xxxxxxxx") };
     },
     snapshot: (dir) => {
-      const file = listed(join(dir, "snapshots")).find((path) => path.endsWith(".snap"));
+      const file = listed(join(dir, "snapshots")).findLast((path) => path.endsWith(".snap"));
       return { file, at: Math.floor(statSync(file).size / 2) };
     },
     head: (dir) => ({ file: listed(join(dir, "log")).at(-2), at: 20 }),

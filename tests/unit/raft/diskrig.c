@@ -2,6 +2,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "raft/disk/internal.h"
 #include "raft/offline/init.h"
 
 #include <check.h>
@@ -314,6 +315,14 @@ diskrig_snapshot(struct diskrig *g, size_t size)
     rlog_snapshot_finish(g->r);
     for (int i = 0; i < 5000 && rlog_snapshot_is_running(g->r) && g->fatal == ST_OK; i++)
         diskrig_poll(g, 2);
+}
+
+void
+diskrig_await_deletions(struct diskrig *g)
+{
+    /* This job does nothing, but the deletions before it do not pause. */
+    disk_ops.snapshot_cancel(g->disk);
+    diskrig_await(g, diskrig_count(g, "snapshots") == 1);
 }
 
 uint8_t *

@@ -63,6 +63,9 @@ uint64_t diskrig_last(struct diskrig *g);
 /* Takes a snapshot with size bytes of padding and waits for it to finish. */
 void diskrig_snapshot(struct diskrig *g, size_t size);
 
+/* Waits until the trimmed segments and the older snapshots have been deleted. */
+void diskrig_await_deletions(struct diskrig *g);
+
 /* Reads a file, whose path is relative to the data directory. The caller frees the
  * result. */
 uint8_t *diskrig_read(struct diskrig *g, const char *path, size_t *ret_size);

@@ -208,8 +208,7 @@ START_TEST(a_snapshot_trims_the_log_and_is_restored)
     diskrig_settle(&g);
     diskrig_snapshot(&g, 100);
     diskrig_settle(&g);
-    /* The older snapshot is deleted. */
-    diskrig_await(&g, diskrig_count(&g, "snapshots") == 1);
+    diskrig_await_deletions(&g);
     ck_assert_uint_gt(before, 30);
     struct rlog_status s;
     rlog_get_status(g.r, &s);

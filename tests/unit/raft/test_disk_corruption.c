@@ -279,7 +279,7 @@ START_TEST(a_trimmed_log_without_its_snapshot_is_rejected)
     diskrig_settle(&g);
     diskrig_snapshot(&g, 1000);
     diskrig_settle(&g);
-    diskrig_await(&g, diskrig_count(&g, "snapshots") == 1);
+    diskrig_await_deletions(&g);
     diskrig_close(&g, true);
     ck_assert(diskrig_name(&g, "snapshots", 0, name));
     snprintf(full, sizeof full, "%s/%s", g.dir, name);

@@ -207,6 +207,16 @@ START_TEST(a_pause_follows_the_deletion_of_a_segment)
 }
 END_TEST
 
+START_TEST(a_stop_finishes_the_deletions_that_wait_for_a_pause)
+{
+    ck_assert_int_eq(diskrig_open(&g), ST_OK);
+    delay_ms = SLOW_MS;
+    post_deletions(3);
+    diskrig_close(&g, true);
+    ck_assert_uint_eq(deletions, 3);
+}
+END_TEST
+
 /* With their pauses, the deletions would take longer than diskrig_await() waits. */
 START_TEST(deletions_do_not_pause_while_a_snapshot_waits_behind_them)
 {
@@ -279,6 +289,7 @@ suite_disk_zeros(void)
     tcase_add_test(t, filling_ends_when_the_log_needs_the_segment);
     tcase_add_test(t, zeros_take_at_most_an_eighth_of_the_time_of_a_slow_device);
     tcase_add_test(t, a_pause_follows_the_deletion_of_a_segment);
+    tcase_add_test(t, a_stop_finishes_the_deletions_that_wait_for_a_pause);
     tcase_add_test(t, deletions_do_not_pause_while_a_snapshot_waits_behind_them);
     tcase_add_test(t, the_disk_does_not_count_as_full_while_a_segment_is_filled);
     tcase_add_test(t, a_stop_deletes_the_segment_that_is_being_filled);
