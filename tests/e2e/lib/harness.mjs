@@ -135,7 +135,11 @@ export class Cluster {
       }
     }
     c.ca = readFileSync(c.info.ca);
-    if (nodes > 1) await c.leadBy(FIRST_LEADER);
+    if (nodes > 1 && c.leader() !== FIRST_LEADER) {
+      await c.leadBy(FIRST_LEADER);
+      // The transfer needs only a majority, so the other nodes may not know the new leader yet.
+      for (const { id } of c.info.nodes) await until(() => c.ctl(id, "cluster", "status").leader === FIRST_LEADER);
+    }
     return c;
   }
 
