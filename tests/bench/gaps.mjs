@@ -28,14 +28,15 @@ function ask(node, ...args) {
   );
 }
 
-/** Waits until all nodes follow one leader and have nearly caught up, and returns the leader. */
+/** Waits until all nodes are connected to each other, follow one leader and have nearly caught up. Returns the leader. */
 async function settled() {
   return until(async () => {
     const all = await Promise.all(nodes.map((node) => ask(node, "cluster", "status")));
     const leader = all.find((status) => status?.role === "leader" && status.serving);
     const isStable =
-      leader?.peers.every((peer) => peer.connected && peer.lag < 1000) &&
-      all.every((status) => status?.leader === leader.node && status.recovering === false);
+      leader?.peers.every((peer) => peer.lag < 1000) &&
+      all.every((status) => status?.leader === leader.node && status.recovering === false) &&
+      all.every((status) => status.peers.every((peer) => peer.connected));
     return isStable && nodes.find(({ id }) => id === leader.node);
   }, 30000);
 }
