@@ -99,9 +99,10 @@ stats_query_advance(struct broker *b, const struct queue *q, struct stats_query 
         return ST_CLOSED;
     const struct stats_history *h = query->is_usage ? q->usage : q->stats;
     const struct backlog_segment *g = next_segment(query, q);
-    while (g != NULL && !query->is_complete) { /* bound: the work budget */
+    /* The first step is free, because the request itself may have used up the turn. */
+    for (bool is_first = true; g != NULL && !query->is_complete; is_first = false) {
         struct stored_message block;
-        if (!work_may_continue(b))
+        if (!is_first && !work_may_continue(b))
             return ST_AGAIN;
         if (query->reader.segment != g->id)
             backlog_reader_seek(b, &query->reader, g, 0, CHUNK_BYTES);
