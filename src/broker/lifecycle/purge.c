@@ -2,9 +2,9 @@
  * the request arrived, except dead letters. API_SPARES_IN_FLIGHT also keeps the in-flight messages
  * and all ids.
  *
- * In a queue with a dead-letter exchange, it then waits while dead letters are leaving,
- * because they belong to their destinations. Unless forwarding is still flowing after that wait, it
- * deletes all dead letters that remain in the queue.
+ * In a queue with a dead-letter exchange, it then deletes the dead letters that cannot leave. Each
+ * such step waits until the forwarding has ended or is stuck, because the others belong to their
+ * destinations. If the forwarding outlasts that wait, the purge spares all remaining dead letters.
  *
  * It runs in steps, so that a large queue does not block other clients. After a
  * failover, the new leader restarts an unfinished purge when the request is retried. */
@@ -36,9 +36,9 @@ struct purge {
     struct uuid last;
     struct uuid seen; /* The last message id that the purge has processed. */
     bool has_seen;
-    uint64_t batch; /* The batch of the previous step, or 0. */
-    enum { PURGE_LIVE, PURGE_WAITING, PURGE_DEAD } phase;
-    uint64_t wait_until_ms; /* The end of the wait for trimming, or of PURGE_WAITING. */
+    uint64_t batch;         /* The batch of the previous step, or 0. */
+    bool is_dead;           /* True if only the dead letters remain to be purged. */
+    uint64_t wait_until_ms; /* The end of the wait for trimming, or else for forwarding. */
 };
 
 /* Returns the newest id among the queue's messages and deduplication entries. */
@@ -79,19 +79,15 @@ bulk(struct broker *b, struct leader_queue *lq)
         timer_set(b, queue_timer(lq, TIMER_PURGE), b->clock.time_ms);
         return;
     }
-    if (purge->phase == PURGE_WAITING) {
-        if (b->clock.time_ms < purge->wait_until_ms && forward_is_running(lq)) {
+    const bool is_dead = purge->is_dead;
+    if (is_dead && forward_is_running(lq)) {
+        const uint64_t batch = purge->batch;
+        if (b->clock.time_ms < purge->wait_until_ms)
             timer_set(b, queue_timer(lq, TIMER_PURGE), b->clock.time_ms + CHECK_MS);
-            return;
-        }
-        if (forward_is_flowing(lq->queue)) {
-            uint64_t batch = purge->batch;
+        else
             api_reply(b, end(lq), batch);
-            return;
-        }
-        purge->phase = PURGE_DEAD;
+        return;
     }
-    bool is_dead = purge->phase == PURGE_DEAD;
     struct bulk bulk = {
         .states = is_dead ? BULK_STATE_DEAD
                           : BULK_STATE_WAITING | (is_partial ? 0 : BULK_STATE_IN_FLIGHT),
@@ -129,7 +125,7 @@ bulk(struct broker *b, struct leader_queue *lq)
                        queue_forwards(lq->queue);
     if (begins_dead) {
         purge->last = scan_max_id(lq->queue, true);
-        purge->phase = PURGE_WAITING;
+        purge->is_dead = true;
         purge->wait_until_ms = b->clock.time_ms + FORWARD_WAIT_MS;
         forward_try_again(b, lq);
     }

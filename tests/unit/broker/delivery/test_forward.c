@@ -141,7 +141,7 @@ START_TEST(a_purge_deletes_the_dead_letters_that_remain_after_its_wait)
 END_TEST
 
 /* The destination is full and has a slow consumer, or is moving. */
-START_TEST(a_purge_deletes_the_dead_letters_that_wait_for_a_destination)
+START_TEST(a_purge_deletes_waiting_dead_letters_only_if_none_leaves)
 {
     const bool is_moving = _i & 2;
     begin(_i & 1 ? TINY_BUDGET : BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
@@ -166,8 +166,8 @@ START_TEST(a_purge_deletes_the_dead_letters_that_wait_for_a_destination)
     }
     demo()->fence.phase = FENCE_NONE;
     uint64_t deleted = ledger_removed(named("work"), REMOVED_DELETED);
-    ck_assert_uint_eq(named("work")->counts.messages, 0);
-    ck_assert_uint_ge(deleted, is_moving ? 91 : 20);
+    ck_assert_int_eq(named("work")->counts.messages == 0, is_moving);
+    ck_assert_uint_eq(deleted, is_moving ? 91 : 0);
 }
 END_TEST
 
@@ -1041,7 +1041,7 @@ suite_forward(void)
     TCase *c = tcase_create("forward");
     tcase_add_checked_fixture(c, NULL, teardown);
     tcase_add_loop_test(c, a_purge_deletes_the_dead_letters_that_remain_after_its_wait, 0, 6);
-    tcase_add_loop_test(c, a_purge_deletes_the_dead_letters_that_wait_for_a_destination, 0, 4);
+    tcase_add_loop_test(c, a_purge_deletes_waiting_dead_letters_only_if_none_leaves, 0, 4);
     tcase_add_test(c, a_purge_spares_dead_letters_while_forwarding_flows);
     tcase_add_test(c, dead_letters_leave_in_the_order_of_their_rejection_but_an_operators_stay);
     tcase_add_loop_test(c, a_full_destination_delays_all_copies_across_paging_and_a_failover, 0, 2);
