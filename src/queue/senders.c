@@ -295,6 +295,14 @@ count_delayed(const struct state *s,
 }
 
 uint64_t
+senders_count_delayed_leaving(const struct state *s, const struct queue *q)
+{
+    if (q->topic != NULL)
+        return senders_count_delayed(s, q);
+    return queue_has_ttl(q) ? count_waiting(s, q) + senders_count_delayed_quickly(s, q) : 0;
+}
+
+uint64_t
 senders_count_delayed(const struct state *s, const struct queue *q)
 {
     return count_delayed(s, q, (struct slice){0}, FORWARDERS_MAX);

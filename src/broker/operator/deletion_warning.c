@@ -146,6 +146,12 @@ alternate_warning(const struct queue *q, struct slice map)
                            "leads nowhere";
 }
 
+bool
+deletion_endangers_route(const struct queue *q, struct slice map)
+{
+    return (q->topic != NULL ? alternate_warning(q, map) : route_warning(q, map)) != NULL;
+}
+
 const char *
 deletion_warning(const struct queue *q, const uint64_t *values, struct blob *metadata)
 {

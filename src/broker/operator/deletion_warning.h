@@ -9,4 +9,8 @@
  * delayed messages may need. Otherwise returns NULL. */
 const char *deletion_warning(const struct queue *q, const uint64_t *values, struct blob *metadata);
 
+/* Returns true if that metadata takes away or changes the dead-letter route of the queue q, or an
+ * alternate exchange that delayed messages may need. */
+bool deletion_endangers_route(const struct queue *q, struct slice map);
+
 #endif

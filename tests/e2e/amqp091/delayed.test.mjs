@@ -227,13 +227,35 @@ for (const vhost of ["/", "shop"])
     assert.match(policy("delete rest --dry-run").warning, /lone, the alternate exchange is removed/);
     assert.match(policy('set rest ^lone$ {"alternate-exchange":"x"} --dry-run').warning, /alternate exchange changes/);
     assert.equal(policy('set rest ^lon {"alternate-exchange":"rest"} --dry-run').warning, undefined);
-    assert.match(pruning(), /alternate exchange is removed/);
+    assert.match(pruning(), /policies.*rest: .* 1 message in a delayed exchange or delay queue may need it/);
     policy('set twin ^lone$ {"alternate-exchange":"rest"} --priority 1');
     assert.match(pruning(), /lone.* together with the other changes/);
+    assert.throws(() => ctl("definitions apply --prune", definitions()), /cannot delete the policy/);
+    assert.equal(policy("list").policies.length, 1);
     assert.equal(await remove(`exchanges/${host}/lone?if-unused=true`), 400);
     assert.equal(await remove(`exchanges/${host}/lone`), 204);
-    for (const name of ["rest", "twin"]) policy(`delete ${name} --yes`);
+    policy(`delete ${policy("list").policies[0].name} --yes`);
   });
+
+test("--prune keeps the policy that gives a delay queue its route, unless another one replaces it", async () => {
+  const route = '^later$ {"dead-letter-exchange":"amq.fanout"}';
+  await ch.assertQueue("later", { messageTtl: 3600000 });
+  save();
+  ctl(`policy set later ${route}`);
+  for (const body of "ab") await publish(ch, "", "later", body);
+  refuses("policies./.later:");
+
+  const renamed = join(cluster.dir, "renamed.json");
+  const file = ctl("definitions export");
+  file.policies["/"] = { renamed: file.policies["/"].later };
+  writeFileSync(renamed, JSON.stringify(file));
+  ctl("definitions apply --prune", renamed);
+  refuses("policies./.renamed:");
+
+  await ch.purgeQueue("later");
+  ctl("definitions apply --prune", definitions());
+  assert.deepEqual(ctl("policy list").policies, []);
+});
 
 test("the search for delayed messages does not keep a policy from checking many retry loops", async () => {
   await ch.assertExchange("loops", "direct");
