@@ -174,6 +174,8 @@ struct segment_store {
     struct store_job *sync;
     /* True if the next sync step must try to fsync all files at once. */
     bool is_syncing_all;
+    /* True if a file was fsynced outside a sync job, and the directory not since. */
+    bool owes_name_sync;
     uint64_t failed_write_count;
     struct list retries; /* The failed writes that are waiting to be retried. */
     size_t retry_bytes;  /* The memory that the `retries` list uses. */

@@ -337,14 +337,18 @@ write_sync_step(struct segment_store *k)
                 s->is_beyond_retry = true;
             fetch_later(k, s); /* Do not retry a failing disk immediately. */
         }
-        /* Fsync the directory now instead of at the next snapshot, so that the fetched
-         * files survive a crash. A membership change relies on that once this store
-         * reports no missing segments. If the fsync fails, the next sync job repeats
-         * it. */
-        if (k->sync == NULL && list_is_empty(&k->syncing) && k->counts[SEGMENT_MISSING] == 0)
-            (void)k->files.sync_names(k->files.ctx);
-        return k->now_ms;
+        k->owes_name_sync |= k->sync == NULL;
     }
+    /* Fsync the directory now instead of at the next snapshot, so that the fetched files survive a
+     * crash. A membership change relies on that once this store reports no missing segments. The last
+     * of those may be dropped instead of fetched. If the fsync fails, the next sync job repeats it. */
+    if (k->owes_name_sync && k->sync == NULL && list_is_empty(&k->syncing) &&
+        k->counts[SEGMENT_MISSING] == 0) {
+        k->owes_name_sync = false;
+        (void)k->files.sync_names(k->files.ctx);
+    }
+    if (node != NULL)
+        return k->now_ms;
     if (k->sync == NULL)
         return STORE_NEVER;
     bool is_durable = k->failed_write_count == 0 && k->files.sync_names(k->files.ctx) == ST_OK;

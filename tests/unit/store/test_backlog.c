@@ -254,12 +254,19 @@ START_TEST(an_install_removes_and_fetches_what_the_node_has_missed)
 }
 END_TEST
 
+/* In the second run, no peer has the last missing segment, and it is dropped. */
 START_TEST(fetched_files_become_durable_without_a_sync_job)
 {
     memfiles_clear(&a->files);
+    if (_i == 1)
+        file(b, OPEN)->size = file(c, OPEN)->size = 0;
     store_node_start(a);
     store_node_install(a);
     stores_run(&t, 500);
+    if (_i == 1) {
+        drop(OPEN);
+        stores_run(&t, 500);
+    }
     assert_complete(a);
     for (const struct memfile *f = a->files.first; f != NULL; f = f->next) {
         ck_assert(f->is_name_synced);
@@ -545,7 +552,7 @@ backlog_store_suite(void)
     tcase_add_loop_test(tc, synced_files_and_the_log_survive_a_power_failure, 0, 6);
     tcase_add_loop_test(tc, many_files_are_synced_with_one_call, 0, 2);
     tcase_add_test(tc, an_install_removes_and_fetches_what_the_node_has_missed);
-    tcase_add_test(tc, fetched_files_become_durable_without_a_sync_job);
+    tcase_add_loop_test(tc, fetched_files_become_durable_without_a_sync_job, 0, 2);
     tcase_add_loop_test(tc, segments_are_fetched_in_the_order_in_which_they_are_needed, 0, 2);
     tcase_add_loop_test(tc, a_flipped_torn_or_missing_file_is_repaired, 0, 4);
     tcase_add_loop_test(tc, one_deleted_file_reveals_the_others, 0, 4);
