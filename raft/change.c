@@ -171,13 +171,12 @@ next_removal_step(const struct rlog_status *leader,
         return RLOG_CHANGE_DONE;
     if (member->is_voter && rlog_members_voters(next) == 1)
         return RLOG_CHANGE_IMPOSSIBLE;
-    if (change->id == leader->id)
-        return change->is_needed ? RLOG_CHANGE_NEEDED : RLOG_CHANGE_LEADS;
-    const struct rlog_peer_status *p = find_peer(leader, change->id);
-    bool is_up = p != NULL && p->is_connected;
-    if (is_up && change->is_needed)
+    if (change->is_needed)
         return RLOG_CHANGE_NEEDED;
-    if (is_up && member->is_voter)
+    if (change->id == leader->id)
+        return RLOG_CHANGE_LEADS;
+    const struct rlog_peer_status *p = find_peer(leader, change->id);
+    if (p != NULL && p->is_connected && member->is_voter)
         /* Demote the voter before removing it, so that it learns that it has no
          * vote. */
         member->is_voter = false;

@@ -38,8 +38,8 @@ enum rlog_change_state {
      * to date to form a quorum. */
     RLOG_CHANGE_TOO_FEW,
     /* The change waits because a member may lack segment files (rlog_change.is_needed).
-     * While that is so, a running node is not removed, and the addition of a voter is
-     * not reported as complete. */
+     * While that is so, no node is removed, and the addition of a voter is not reported
+     * as complete. */
     RLOG_CHANGE_NEEDED,
     RLOG_CHANGE_LEADS, /* The node is the leader and must transfer leadership first. */
     /* The cluster is full, the address is invalid or in use, or the node is the last

@@ -260,7 +260,8 @@ may_lack(const struct replica *r,
            (node != r->id && report->index + 1 < log->first_index);
 }
 
-static void
+/* Returns false if the node has all segments. */
+static bool
 add_lack(const struct replica *r,
          const struct rlog_status *log,
          uint64_t node,
@@ -268,10 +269,11 @@ add_lack(const struct replica *r,
 {
     const struct store_report *report = storage_report(r, lack->kind, node);
     if (!may_lack(r, lack->kind, log, node))
-        return;
+        return false;
     if (lack->node == 0)
         lack->node = node;
     lack->segments += report == NULL ? 0 : report->missing + report->suspect;
+    return true;
 }
 
 static bool
@@ -301,12 +303,16 @@ storage_find_lack(const struct replica *r, enum store_kind kind, uint64_t except
     if (!has_segments(r, kind) || !r->stores[kind].is_active)
         return lack;
     rlog_get_status(r->rlog, &log);
-    for (uint32_t i = 0; i < log.peer_count; i++)
-        if (log.peers[i].id != except && log.peers[i].is_connected)
-            add_lack(r, &log, log.peers[i].id, &lack);
+    bool is_down = false, has_full_copy = false;
+    for (uint32_t i = 0; i < log.peer_count; i++) {
+        if (log.peers[i].id == except)
+            is_down = !log.peers[i].is_connected;
+        else if (log.peers[i].is_connected)
+            has_full_copy |= !add_lack(r, &log, log.peers[i].id, &lack);
+    }
     if (r->id != except)
-        add_lack(r, &log, r->id, &lack);
-    return lack;
+        has_full_copy |= !add_lack(r, &log, r->id, &lack);
+    return is_down && has_full_copy ? (struct storage_lack){.kind = kind} : lack;
 }
 
 bool

@@ -51,7 +51,10 @@ struct storage_lack {
 
 /* Finds the connected members, including this node but excluding `except`, that have a missing or
  * suspect segment or have not reported recently. Lost segments do not count, because no node can
- * supply them. */
+ * supply them.
+ *
+ * `except` is a member that is to be removed, or 0. If it is down, it cannot help the others to copy
+ * their files. The result is then empty as soon as one of them has all segments. */
 struct storage_lack
 storage_find_lack(const struct replica *r, enum store_kind kind, uint64_t except);
 

@@ -187,7 +187,14 @@ print_change(struct command *command,
     if (state == RLOG_CHANGE_DONE && change->target != RLOG_TARGET_REMOVED &&
         !is_up(command->node, change->id))
         bytes_put_text(&command->text, ", but it is not connected: see its log");
-    if (state == RLOG_CHANGE_NEEDED)
+    if (state == RLOG_CHANGE_NEEDED && change->target == RLOG_TARGET_REMOVED &&
+        !is_up(command->node, change->id))
+        bytes_printf(
+            &command->text,
+            ", and this node is down and may have the only copy (see '%s status'). Start "
+            "it. If its disk is lost, 'cluster remove %llu --force' gives up those segments",
+            store_kind_name(lack->kind), (unsigned long long)change->id);
+    else if (state == RLOG_CHANGE_NEEDED)
         print_lack(&command->text, lack);
     command_done(command);
 }
@@ -241,7 +248,7 @@ take_step(struct command *command, struct rlog_change *change)
      * may be too small for them. */
     if (is_removal && lack.node == 0)
         lack = storage_find_lack(r, STORE_ARCHIVE, change->id);
-    change->is_needed = lack.node != 0;
+    change->is_needed = lack.node != 0 && !command->options.is_forced;
     struct rlog *log = replica_rlog(command->node->replica);
     struct rlog_status s;
     struct rlog_members now;

@@ -16,6 +16,7 @@
  *                   or that has lost data in an injected fault, counts until it has
  *                   fetched the segment.
  *   keeps-copy      A node never gives up its copy (invariant P5).
+ *   last-copy       A node is not removed with the only copy (tests/sim/client/operator.c).
  *   synced-removal  An entry that empties or drops a segment is synced (invariant P6).
  *   synced-append   An entry that pages out a message of durability 2, or seals
  *                   statistics, is synced.

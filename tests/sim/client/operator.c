@@ -238,8 +238,8 @@ finish(struct sim *s)
     done(s->operator);
 }
 
-/* The leader removes a disconnected node without waiting for the others to copy its backlog files.
- * The operator does that only if no message is lost. */
+/* The leader removes a disconnected node as soon as one other member has all backlog files. It cannot
+ * know of a corruption that this member has not noticed, so the operator then waits. */
 static bool
 may_give_up_files(struct sim *s, const struct rlog_status *leader, uint32_t node)
 {
@@ -247,7 +247,11 @@ may_give_up_files(struct sim *s, const struct rlog_status *leader, uint32_t node
          p++)
         if (p->id == node && p->is_connected)
             return true;
-    return segments_give_up(s, &s->nodes[node]);
+    if (segments_give_up(s, &s->nodes[node]))
+        return true;
+    if (!segments_are_corrupt(s))
+        sim_violation(s, "last-copy: node %u is removed with the only copy of a message", node);
+    return false;
 }
 
 static void

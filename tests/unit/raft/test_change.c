@@ -165,13 +165,13 @@ START_TEST(the_leader_and_the_last_voter_cannot_be_removed)
 }
 END_TEST
 
-START_TEST(a_node_that_is_needed_stays_while_it_is_up)
+START_TEST(a_node_that_is_needed_stays_even_if_it_is_down)
 {
     struct rlog_change change = {.target = RLOG_TARGET_REMOVED, .is_needed = true};
     leader.peers[1].is_connected = false;
     for (change.id = 1; change.id <= 3; change.id++)
         ck_assert_int_eq(rlog_change_next(&leader, &now, NOW_INDEX, &change, &next),
-                         change.id < 3 ? RLOG_CHANGE_NEEDED : RLOG_CHANGE_STEP);
+                         RLOG_CHANGE_NEEDED);
 }
 END_TEST
 
@@ -288,7 +288,7 @@ suite_change(void)
     tcase_add_test(steps, a_relayed_voter_does_not_count_towards_the_resulting_quorum);
     tcase_add_test(steps, a_step_waits_until_the_previous_step_is_replicated);
     tcase_add_test(steps, the_leader_and_the_last_voter_cannot_be_removed);
-    tcase_add_test(steps, a_node_that_is_needed_stays_while_it_is_up);
+    tcase_add_test(steps, a_node_that_is_needed_stays_even_if_it_is_down);
     tcase_add_test(steps, an_addition_ends_only_when_no_member_lacks_a_segment);
     tcase_add_test(steps, addresses_are_checked_and_can_be_changed);
     tcase_add_test(steps, an_address_changes_only_if_the_other_voters_are_a_quorum);
