@@ -299,7 +299,7 @@ senders_count_delayed_leaving(const struct state *s, const struct queue *q)
 {
     if (q->topic != NULL)
         return senders_count_delayed(s, q);
-    return queue_has_ttl(q) ? count_waiting(s, q) + senders_count_delayed_quickly(s, q) : 0;
+    return count_waiting(s, q) + senders_count_delayed_quickly(s, q);
 }
 
 uint64_t

@@ -54,8 +54,8 @@ uint64_t senders_count_delayed_quickly(const struct state *s, const struct queue
  * filter, or a text with some of its bindings. */
 uint64_t senders_count_delayed_through(const struct subscription *sub, struct slice filter);
 
-/* Returns the number of delayed messages that may need the alternate exchange or the dead-letter route
- * of q. Those of a delay queue include the messages that may yet reach it. Leader only. */
+/* Returns the number of delayed messages that may need the alternate exchange of the exchange q,
+ * or the route of the delay queue q. That includes those that may yet reach q. Leader only. */
 uint64_t senders_count_delayed_leaving(const struct state *s, const struct queue *q);
 
 /* Returns true if the index agrees with the metadata of q, which must be in a state. */

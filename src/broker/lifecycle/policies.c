@@ -17,6 +17,7 @@
 #include "broker/operator/deletion_warning.h"
 #include "broker/tenant/change_rate.h"
 #include "queue/message/drops.h"
+#include "queue/forward_fields.h"
 #include "queue/message/earlier_ttl.h"
 #include "queue/metadata.h"
 #include "queue/name_defaults.h"
@@ -424,6 +425,44 @@ policies_warn(struct broker *b, const struct record_policy *f, struct bytes *out
                      "%sthe host has too many queues to check them all, and they may lose messages",
                      count > 0 ? "; " : "");
     policy_free(now);
+}
+
+/* Returns true if the change takes away the route of q, which must have one. */
+static bool
+takes_route(struct broker *b, const struct queue *q, struct policy_change change)
+{
+    struct policy_effect effect;
+    struct forward_target target;
+    if (!plan(b, q, metadata_slice(q->metadata), change, &effect))
+        return false;
+    const struct slice map = blob_slice(effect.metadata);
+    const bool is_taken = change.now == NULL ? deletion_endangers_route(q, map)
+                          : q->topic != NULL ? !metadata_has(map, METADATA_ALTERNATE_TOPIC)
+                                             : !forward_target_get(q->name, map, &target);
+    blob_put(effect.metadata);
+    return is_taken;
+}
+
+const struct queue *
+policies_find_stranded(struct broker *b, const struct record_policy *f, uint64_t *ret_count)
+{
+    struct stored_policy *now = f->definition.size > 0 ? policy_new(f) : NULL;
+    const struct policy_change change = {policy_find(b->state, f->kind, f->host, f->name), now};
+    const uint64_t end_steps = work_turn_steps(b) + WORK_TURN_STEPS;
+    const struct queue *q = NULL, *found = NULL;
+    while (found == NULL && work_turn_steps(b) < end_steps &&
+           (q = policies_next_candidate(b->state, f->host, q)) != NULL) {
+        work_charge(b, WORK_VISIT_STEPS);
+        if (!(q->topic != NULL ? q->topic->routing.alternate.size > 0
+                               : forward_is_delay_queue(q)) ||
+            !is_in_host(q, f->host) ||
+            !(policy_may_match(change.now, q) || policy_may_match(change.old, q)))
+            continue;
+        *ret_count = senders_count_delayed_leaving(b->state, q);
+        found = *ret_count > 0 && takes_route(b, q, change) ? q : NULL;
+    }
+    policy_free(now);
+    return found;
 }
 
 bool

@@ -49,6 +49,12 @@ policies_next_candidate(const struct state *s, struct slice host, const struct q
  * and warns too if that is not enough. */
 void policies_warn(struct broker *b, const struct record_policy *fields, struct bytes *out);
 
+/* Returns a delay queue or an exchange whose delayed messages policies_set() with these fields would
+ * leave without their route, and stores their number in ret_count. A deletion must not even replace
+ * the route. Returns NULL if it finds none within one turn. */
+const struct queue *
+policies_find_stranded(struct broker *b, const struct record_policy *fields, uint64_t *ret_count);
+
 /* Calls match_cb() for each object that the policy with these fields matches, whatever its priority.
  * Without a definition, that is the stored policy, which must exist. Takes one turn at most, and
  * returns false if that is not enough. */

@@ -252,6 +252,11 @@ test("--prune keeps the policy that gives a delay queue its route, unless anothe
   ctl("definitions apply --prune", renamed);
   refuses("policies./.renamed:");
 
+  file.policies["/"] = { all: { pattern: "^later$", priority: 5, definition: { "max-length": 1000 } } };
+  writeFileSync(renamed, JSON.stringify(file));
+  for (const line of ["definitions apply", "definitions apply --prune"])
+    assert.throws(() => ctl(line, renamed), /cannot store the policy, because later would lose its dead-letter route/);
+
   await ch.purgeQueue("later");
   ctl("definitions apply --prune", definitions());
   assert.deepEqual(ctl("policy list").policies, []);

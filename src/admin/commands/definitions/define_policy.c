@@ -1,21 +1,19 @@
 /* The sections "policies" and "operator_policies", whose parents are hosts, and the section "vhosts". */
 #include "admin/commands/definitions/define_declaration.h"
 #include "admin/commands/policy.h"
+#include "base/text/plural.h"
 #include "broker/core/work.h"
 #include "broker/lifecycle/policies.h"
 #include "broker/lifecycle/policy_match.h"
-#include "broker/operator/deletion_warning.h"
 #include "diagnostics/policies.h"
 #include "queue/metadata.h"
 #include "queue/senders.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #define PRIORITY_BYTES 16
-
-static const char *const ROUTE_KEYS[] = {"dead-letter-exchange", "dead-letter-routing-key",
-                                         "dead-letter-strategy", METADATA_ALTERNATE, NULL};
 
 /* --- Export --- */
 
@@ -87,15 +85,17 @@ get_fields(const struct record_policy *f, char priority[PRIORITY_BYTES], struct 
 static bool
 keeps_route(struct state *s, const struct stored_policy *old, const struct stored_policy *now)
 {
+    static const char *const keys[] = {"dead-letter-exchange", "dead-letter-routing-key",
+                                       "dead-letter-strategy", METADATA_ALTERNATE};
     if (old == NULL || now == NULL || !slice_equal(old->fields.pattern, now->fields.pattern) ||
         old->fields.priority != now->fields.priority ||
         old->fields.apply_to != now->fields.apply_to)
         return false;
     policy_parse(s, old);
     policy_parse(s, now);
-    for (const char *const *key = ROUTE_KEYS; *key != NULL; key++) {
-        const struct json_node *a = json_tree_get(&old->definition, *key);
-        const struct json_node *b = json_tree_get(&now->definition, *key);
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+        const struct json_node *a = json_tree_get(&old->definition, keys[i]);
+        const struct json_node *b = json_tree_get(&now->definition, keys[i]);
         if (a->type != b->type || strcmp(a->text, b->text) != 0)
             return false;
     }
@@ -146,12 +146,34 @@ warn_of_combination(struct item *item, const struct record_policy *f)
     policy_free(now);
 }
 
+/* Checks that the change takes no route from delayed messages. A dry run does not see the file's earlier
+ * changes, which may replace that route, so it checks only a first deletion. Otherwise it only warns,
+ * so that a starting node skips the change. */
+static bool
+check_delayed(struct item *item, const struct record_policy *f)
+{
+    const bool is_deletion = f->definition.size == 0;
+    uint64_t count;
+    if (f->kind == POLICY_OF_HOST ||
+        (item->is_dry_run && (!is_deletion || item_tally(item, TALLY_EFFECTS, 0) > 0)))
+        return true;
+    const struct queue *q = policies_find_stranded(item->broker, f, &count);
+    return q == NULL ||
+           item_fail(item, EXIT_REFUSED,
+                     "cannot %s the policy, because %s would lose its %s, and %" PRIu64
+                     " message%s in a delayed exchange or delay queue may need it: keep the route "
+                     "in the file, or use 'policy %s'",
+                     is_deletion ? "delete" : "store", q->name,
+                     q->topic != NULL ? "alternate exchange" : "dead-letter route", count,
+                     plural(count), is_deletion ? "delete" : "set");
+}
+
 static bool
 store(struct item *item, const struct record_policy *f, const struct json_node *definition)
 {
     if (!item->is_changed)
         return true;
-    if (!command_admit_policy(item->command, f, definition))
+    if (!command_admit_policy(item->command, f, definition) || !check_delayed(item, f))
         return false;
     if (!item->is_dry_run)
         return item_check_code(item, policies_set(item->broker, f));
@@ -301,56 +323,14 @@ define_cb(struct item *item)
     return is_done;
 }
 
-struct stranded_search {
-    const struct stored_policy *deleted;
-    uint64_t count; /* The delayed messages of the first object that would lose its route. */
-};
-
-static void
-count_stranded_cb(void *ctx, const struct queue *q)
-{
-    struct stranded_search *search = ctx;
-    const uint64_t count = search->count == 0 ? senders_count_delayed_leaving(q->state, q) : 0;
-    const struct policy_subject subject = {slice_from_text(q->name), metadata_slice(q->metadata),
-                                           q->settings[SETTING_DEAD_LETTER_QUEUE] != 0};
-    struct bytes map = {0};
-    if (count > 0 &&
-        policy_match(q->state, subject, (struct policy_change){search->deleted, NULL}, &map) &&
-        deletion_endangers_route(q, slice_of(map.data, map.size)))
-        search->count = count;
-    bytes_fini(&map);
-}
-
-/* Checks that no delayed message needs a route of the policy that --prune deletes. A dry run does not
- * see the file's earlier changes, which may replace that route, and then leaves this to the real run. */
-static bool
-check_delayed(struct item *item, const struct record_policy *f, const struct stored_policy *old)
-{
-    struct stranded_search search = {.deleted = old};
-    bool has_route = false;
-    if (f->kind == POLICY_OF_HOST || item_tally(item, TALLY_EFFECTS, 0) > 0)
-        return true;
-    policy_parse(command_state(item->command), old);
-    for (const char *const *key = ROUTE_KEYS; *key != NULL; key++)
-        has_route |= json_tree_has(&old->definition, *key);
-    if (!policies_visit_matches(item->broker, f, count_stranded_cb, &search) && has_route &&
-        search.count == 0)
-        return item_fail(
-            item, EXIT_REFUSED,
-            "--prune cannot delete the policy, because it has too many queues to check "
-            "for delayed messages: keep it in the file, or use 'policy delete'");
-    return item_check_delayed(item, search.count, "policy", "policy delete");
-}
-
 static bool
 remove_cb(struct item *item)
 {
     struct record_policy f = {.kind = (uint8_t)kind_of(item->section)};
     if (!read_identity(item, &f))
         return false;
-    const struct stored_policy *old = find_old(item, &f);
-    item->is_changed = old != NULL;
-    return (old == NULL || check_delayed(item, &f, old)) && store(item, &f, NULL);
+    item->is_changed = find_old(item, &f) != NULL;
+    return store(item, &f, NULL);
 }
 
 const struct section SECTION_HOSTS = {"vhosts", .define_cb = define_cb, remove_cb, page_cb};
