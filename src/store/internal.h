@@ -174,7 +174,7 @@ struct segment_store {
     struct store_job *sync;
     /* True if the next sync step must try to fsync all files at once. */
     bool is_syncing_all;
-    /* True if a file was fsynced outside a sync job, and the directory not since. */
+    /* True if a file was fsynced outside a sync job, so that an fsync of the directory must follow. */
     bool owes_name_sync;
     uint64_t failed_write_count;
     struct list retries; /* The failed writes that are waiting to be retried. */

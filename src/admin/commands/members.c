@@ -188,12 +188,12 @@ print_change(struct command *command,
         !is_up(command->node, change->id))
         bytes_put_text(&command->text, ", but it is not connected: see its log");
     if (state == RLOG_CHANGE_NEEDED && change->target == RLOG_TARGET_REMOVED &&
-        !is_up(command->node, change->id))
-        bytes_printf(
-            &command->text,
-            ", and this node is down and may have the only copy (see '%s status'). Start "
-            "it. If its disk is lost, 'cluster remove %llu --force' gives up those segments",
-            store_kind_name(lack->kind), (unsigned long long)change->id);
+        lack->segments > 0 && !is_up(command->node, change->id))
+        bytes_printf(&command->text,
+                     ", and this node is down and may have the only copy (see '%s "
+                     "status'). Start it. If its disk is lost, 'cluster remove %llu --force' "
+                     "gives up the messages in those segments",
+                     store_kind_name(lack->kind), (unsigned long long)change->id);
     else if (state == RLOG_CHANGE_NEEDED)
         print_lack(&command->text, lack);
     command_done(command);

@@ -260,10 +260,10 @@ backlog_drop_tick(struct node *n, uint64_t now_ms)
     if (q == NULL) {
         cancel(n, EXIT_NOT_FOUND, "the queue no longer exists");
     } else if (is_unavailable && !is_lost(n, (struct segment_name){p->queue, p->segment})) {
-        cancel(
-            n, EXIT_REFUSED,
-            "another node may have an intact copy: start the members that are down or "
-            "remove them with --force, and wait until 'backlog status' shows the segment as lost");
+        cancel(n, EXIT_REFUSED,
+               "another node may have an intact copy: start the members that are down, or "
+               "remove them with 'cluster remove ID --force'. Then wait until 'backlog "
+               "status' shows the segment as lost");
     } else if (p->stage != RECOVERY_READING) {
         uint64_t recovered = p->recovered;
         n->backlog_drop = NULL;
