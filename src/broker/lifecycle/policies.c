@@ -16,8 +16,8 @@
 #include "broker/lifecycle/policy_match.h"
 #include "broker/operator/deletion_warning.h"
 #include "broker/tenant/change_rate.h"
-#include "queue/message/drops.h"
 #include "queue/forward_fields.h"
+#include "queue/message/drops.h"
 #include "queue/message/earlier_ttl.h"
 #include "queue/metadata.h"
 #include "queue/name_defaults.h"
@@ -427,18 +427,29 @@ policies_warn(struct broker *b, const struct record_policy *f, struct bytes *out
     policy_free(now);
 }
 
-/* Returns true if the change takes away the route of q, which must have one. */
+/* Returns true if `map` gives q a route whose exchange or queue exists. */
+static bool
+has_route_target(const struct queue *q, struct slice map)
+{
+    char name[STORED_NAME_BYTES + 1];
+    struct forward_target t;
+    if (q->topic != NULL)
+        return state_queue_by_name(q->state, metadata_attribute(map, METADATA_ALTERNATE_TOPIC)) !=
+               NULL;
+    return forward_target_get(q->name, map, &t) &&
+           (forward_target_is_by_key(&t) ||
+            state_queue_by_name(q->state, forward_target_name(&t, name)) != NULL);
+}
+
 static bool
 takes_route(struct broker *b, const struct queue *q, struct policy_change change)
 {
     struct policy_effect effect;
-    struct forward_target target;
     if (!plan(b, q, metadata_slice(q->metadata), change, &effect))
         return false;
     const struct slice map = blob_slice(effect.metadata);
-    const bool is_taken = change.now == NULL ? deletion_endangers_route(q, map)
-                          : q->topic != NULL ? !metadata_has(map, METADATA_ALTERNATE_TOPIC)
-                                             : !forward_target_get(q->name, map, &target);
+    const bool is_taken =
+        deletion_endangers_route(q, map) && (change.now == NULL || !has_route_target(q, map));
     blob_put(effect.metadata);
     return is_taken;
 }

@@ -50,8 +50,8 @@ policies_next_candidate(const struct state *s, struct slice host, const struct q
 void policies_warn(struct broker *b, const struct record_policy *fields, struct bytes *out);
 
 /* Returns a delay queue or an exchange whose delayed messages policies_set() with these fields would
- * leave without their route, and stores their number in ret_count. A deletion must not even replace
- * the route. Returns NULL if it finds none within one turn. */
+ * leave without their route, and stores their number in ret_count. A route to an existing target may
+ * replace it, except in a deletion. Returns NULL if it finds none within one turn. */
 const struct queue *
 policies_find_stranded(struct broker *b, const struct record_policy *fields, uint64_t *ret_count);
 

@@ -228,6 +228,17 @@ for (const vhost of ["/", "shop"])
     assert.match(policy('set rest ^lone$ {"alternate-exchange":"x"} --dry-run').warning, /alternate exchange changes/);
     assert.equal(policy('set rest ^lon {"alternate-exchange":"rest"} --dry-run').warning, undefined);
     assert.match(pruning(), /policies.*rest: .* 1 message in a delayed exchange or delay queue may need it/);
+    const file = ctl("definitions export");
+    const reroute = (exchange) => {
+      file.policies[vhost].rest.definition["alternate-exchange"] = exchange;
+      writeFileSync(join(cluster.dir, "rerouted.json"), JSON.stringify(file));
+      ctl("definitions apply", join(cluster.dir, "rerouted.json"));
+    };
+    assert.throws(() => reroute("mistyped"), /cannot store the policy/);
+    await on.assertExchange("rest-2", "fanout");
+    reroute("rest-2");
+    await on.deleteExchange("rest-2");
+    policy('set rest ^lone$ {"alternate-exchange":"rest"} --yes');
     policy('set twin ^lone$ {"alternate-exchange":"rest"} --priority 1');
     assert.match(pruning(), /lone.* together with the other changes/);
     assert.throws(() => ctl("definitions apply --prune", definitions()), /cannot delete the policy/);
@@ -256,6 +267,15 @@ test("--prune keeps the policy that gives a delay queue its route, unless anothe
   writeFileSync(renamed, JSON.stringify(file));
   for (const line of ["definitions apply", "definitions apply --prune"])
     assert.throws(() => ctl(line, renamed), /cannot store the policy, because later would lose its dead-letter route/);
+
+  const reroute = (exchange) => {
+    file.policies["/"] = { renamed: { pattern: "^later$", definition: { "dead-letter-exchange": exchange } } };
+    writeFileSync(renamed, JSON.stringify(file));
+    ctl("definitions apply", renamed);
+  };
+  assert.throws(() => reroute("mistyped"), /cannot store the policy/);
+  await ch.assertExchange("later-2", "fanout");
+  reroute("later-2");
 
   await ch.purgeQueue("later");
   ctl("definitions apply --prune", definitions());
