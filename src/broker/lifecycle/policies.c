@@ -427,7 +427,7 @@ policies_warn(struct broker *b, const struct record_policy *f, struct bytes *out
     policy_free(now);
 }
 
-/* Returns true if `map` gives q a route whose exchange or queue exists. */
+/* Returns true if `map` gives q a route that names an existing exchange or queue. */
 static bool
 has_route_target(const struct queue *q, struct slice map)
 {
@@ -436,9 +436,8 @@ has_route_target(const struct queue *q, struct slice map)
     if (q->topic != NULL)
         return state_queue_by_name(q->state, metadata_attribute(map, METADATA_ALTERNATE_TOPIC)) !=
                NULL;
-    return forward_target_get(q->name, map, &t) &&
-           (forward_target_is_by_key(&t) ||
-            state_queue_by_name(q->state, forward_target_name(&t, name)) != NULL);
+    return forward_target_get(q->name, map, &t) && !forward_target_is_by_key(&t) &&
+           state_queue_by_name(q->state, forward_target_name(&t, name)) != NULL;
 }
 
 static bool

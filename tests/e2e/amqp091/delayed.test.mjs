@@ -273,7 +273,7 @@ test("--prune keeps the policy that gives a delay queue its route, unless anothe
     writeFileSync(renamed, JSON.stringify(file));
     ctl("definitions apply", renamed);
   };
-  assert.throws(() => reroute("mistyped"), /cannot store the policy/);
+  for (const exchange of ["mistyped", ""]) assert.throws(() => reroute(exchange), /cannot store the policy/);
   await ch.assertExchange("later-2", "fanout");
   reroute("later-2");
 
