@@ -427,17 +427,18 @@ policies_warn(struct broker *b, const struct record_policy *f, struct bytes *out
     policy_free(now);
 }
 
-/* Returns true if `map` gives q a route that names an existing exchange or queue. */
+/* Returns true if `map` gives q a route that names an existing exchange or queue other than q. */
 static bool
 has_route_target(const struct queue *q, struct slice map)
 {
     char name[STORED_NAME_BYTES + 1];
     struct forward_target t;
+    const struct queue *target = NULL;
     if (q->topic != NULL)
-        return state_queue_by_name(q->state, metadata_attribute(map, METADATA_ALTERNATE_TOPIC)) !=
-               NULL;
-    return forward_target_get(q->name, map, &t) && !forward_target_is_by_key(&t) &&
-           state_queue_by_name(q->state, forward_target_name(&t, name)) != NULL;
+        target = state_queue_by_name(q->state, metadata_attribute(map, METADATA_ALTERNATE_TOPIC));
+    else if (forward_target_get(q->name, map, &t) && !forward_target_is_by_key(&t))
+        target = state_queue_by_name(q->state, forward_target_name(&t, name));
+    return target != NULL && target != q;
 }
 
 static bool

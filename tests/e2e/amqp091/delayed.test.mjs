@@ -234,7 +234,7 @@ for (const vhost of ["/", "shop"])
       writeFileSync(join(cluster.dir, "rerouted.json"), JSON.stringify(file));
       ctl("definitions apply", join(cluster.dir, "rerouted.json"));
     };
-    assert.throws(() => reroute("mistyped"), /cannot store the policy/);
+    for (const exchange of ["mistyped", "lone"]) assert.throws(() => reroute(exchange), /cannot store the policy/);
     await on.assertExchange("rest-2", "fanout");
     reroute("rest-2");
     await on.deleteExchange("rest-2");
@@ -268,12 +268,14 @@ test("--prune keeps the policy that gives a delay queue its route, unless anothe
   for (const line of ["definitions apply", "definitions apply --prune"])
     assert.throws(() => ctl(line, renamed), /cannot store the policy, because later would lose its dead-letter route/);
 
-  const reroute = (exchange) => {
-    file.policies["/"] = { renamed: { pattern: "^later$", definition: { "dead-letter-exchange": exchange } } };
+  const reroute = (exchange, key) => {
+    const definition = { "dead-letter-exchange": exchange, "dead-letter-routing-key": key };
+    file.policies["/"] = { renamed: { pattern: "^later$", definition } };
     writeFileSync(renamed, JSON.stringify(file));
     ctl("definitions apply", renamed);
   };
-  for (const exchange of ["mistyped", ""]) assert.throws(() => reroute(exchange), /cannot store the policy/);
+  for (const route of [["mistyped"], [""], ["", "later"]])
+    assert.throws(() => reroute(...route), /cannot store the policy/);
   await ch.assertExchange("later-2", "fanout");
   reroute("later-2");
 

@@ -162,8 +162,8 @@ check_delayed(struct item *item, const struct record_policy *f)
            item_fail(item, EXIT_REFUSED,
                      "cannot %s the policy, because %s would lose its %s, and %" PRIu64
                      " message%s in a delayed exchange or delay queue may need it: keep the route "
-                     "in the file, or first create and apply its replacement. Otherwise use "
-                     "'policy %s'",
+                     "in the file, or first create, bind and apply its replacement. "
+                     "'policy %s' omits this check",
                      is_deletion ? "delete" : "store", q->name,
                      q->topic != NULL ? "alternate exchange" : "dead-letter route", count,
                      plural(count), is_deletion ? "delete" : "set");
