@@ -125,6 +125,20 @@ on_tick(struct timer *timer)
         timers_set(&w->timers, timer, now + TICK_MS);
 }
 
+/* Removes this node from the clients' connection pools. A client would otherwise retry an interrupted
+ * request on another connection to this node, and the drain could interrupt every attempt. */
+static void
+leave_pools(struct worker *w)
+{
+    LIST_FOREACH_SAFE (node, &w->conns) {
+        struct conn *c = CONTAINER_OF(node, struct conn, in_conns);
+        const struct protocol *protocol = c->stream.protocol;
+        if (c->state < CONN_FLUSH && protocol->stop_reuse != NULL &&
+            (c->state < CONN_PREAUTH || !protocol->stop_reuse(&c->stream)))
+            (void)finish(c);
+    }
+}
+
 void
 drain_begin(struct worker *w, uint64_t drain_ms)
 {
@@ -134,6 +148,7 @@ drain_begin(struct worker *w, uint64_t drain_ms)
     route_close_waiting(w);
     w->drain_end_ms = worker_now_ms(w) + drain_ms;
     w->drain_ms = drain_ms;
+    leave_pools(w);
     w->drain_count = count_left(w);
     w->drain_timer.cb = on_tick;
     on_tick(&w->drain_timer);

@@ -244,6 +244,12 @@ check_access(struct stream *s)
     finish(s, keys, s->pending_requests > 1);
 }
 
+static bool
+stop_reuse(struct stream *s)
+{
+    return http_conn_stop_reuse(s->state);
+}
+
 static void
 end(struct stream *s, enum close_reason reason)
 {
@@ -278,6 +284,7 @@ http_protocol(void)
         .deliver = deliver,
         .tick = tick,
         .check_access = check_access,
+        .stop_reuse = stop_reuse,
         .end = end,
     };
     return &protocol;

@@ -621,6 +621,15 @@ drop_delayed(struct http_conn *c)
 
 /* A streamed response ends without its terminating chunk, so the client can detect that
  * it is incomplete. */
+bool
+http_conn_stop_reuse(struct http_conn *c)
+{
+    if (c->state == CONN_HEADER)
+        return false;
+    c->framing.keeps_alive = false;
+    return true;
+}
+
 void
 http_conn_end(struct http_conn *c, unsigned status, struct http_io *io)
 {

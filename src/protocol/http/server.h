@@ -76,6 +76,9 @@ bool http_conn_wants_output_space(const struct http_conn *c);
 /* Returns the monotonic time at which http_conn_tick() is due, or UINT64_MAX if there
  * is no deadline. */
 uint64_t http_conn_deadline(const struct http_conn *c);
+/* Makes the connection end after the response to its current request. Returns false, and has no
+ * effect, unless the header section of a request has arrived. */
+bool http_conn_stop_reuse(struct http_conn *c);
 /* Ends the connection. A request that is partly received or waiting gets an error
  * response with the given status. */
 void http_conn_end(struct http_conn *c, unsigned status, struct http_io *io);

@@ -1,6 +1,8 @@
 // Tests SIGTERM. The node must transfer its leadership, close its clients gradually over drain-secs, and exit with 0.
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import net from "node:net";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { Cluster, Client, program, until } from "../lib/harness.mjs";
@@ -127,6 +129,30 @@ test("a follower closes its clients one after the other, and exits with 0", asyn
   assert.ok(at[CLIENTS / 4] < windowMs * 0.75, "the closes must be spread over drain-secs");
   assert.ok(at.at(-1) < 1.5 * windowMs && end.ms < 2 * windowMs, `${at.at(-1)} ms, ${end.ms} ms`);
   cluster.run("start", String(id));
+});
+
+test("a stopping node keeps no HTTP connection that a retry could use", async (t) => {
+  const slow = await Cluster.up({ set: { "drain-secs": 600, "network-threads": 1 } });
+  t.after(() => slow.down());
+  const follower = slow.info.nodes.find(({ id }) => id !== slow.leader());
+  // The drain ends the oldest connections first, so it does not reach the others during this test.
+  const older = [];
+  while (older.length < 8) older.push(await slow.publisher({ node: follower.id - 1 }));
+  const { hostname, port } = new URL(follower.sqs);
+  const open = async (request) => {
+    const socket = net.connect(port, hostname).setEncoding("latin1");
+    socket.write(request);
+    await once(socket, "data");
+    return socket;
+  };
+  const idle = await open("HEAD / HTTP/1.1\r\nHost: h\r\n\r\n");
+  const busy = await open("OPTIONS / HTTP/1.1\r\nHost: h\r\nContent-Length: 1\r\nExpect: 100-continue\r\n\r\n");
+  const stopped = slow.command("stop", String(follower.id));
+  await until(() => idle.destroyed, SOON_MS);
+  busy.write("x");
+  assert.match((await busy.toArray()).join(""), /^HTTP\/1\.1 2[^]*Connection: close/);
+  for (const client of older) client.drop();
+  await stopped;
 });
 
 test("a follower without clients does not wait", async () => {
