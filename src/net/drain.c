@@ -1,6 +1,6 @@
 /* Closes a thread's connections gradually before the node stops. Every TICK_MS, it
  * closes enough of them to keep the remaining number proportional to the remaining
- * time.
+ * time. Idle connections in a client's pool close first.
  *
  * A connection whose protocol has announce_stop() first finishes the requests that it has sent:
  *
@@ -133,8 +133,8 @@ leave_pools(struct worker *w)
     LIST_FOREACH_SAFE (node, &w->conns) {
         struct conn *c = CONTAINER_OF(node, struct conn, in_conns);
         const struct protocol *protocol = c->stream.protocol;
-        if (c->state < CONN_FLUSH && protocol->stop_reuse != NULL &&
-            (c->state < CONN_PREAUTH || !protocol->stop_reuse(&c->stream)))
+        if (c->state == CONN_OPEN && protocol->stop_reuse != NULL &&
+            !protocol->stop_reuse(&c->stream))
             (void)finish(c);
     }
 }
@@ -148,8 +148,9 @@ drain_begin(struct worker *w, uint64_t drain_ms)
     route_close_waiting(w);
     w->drain_end_ms = worker_now_ms(w) + drain_ms;
     w->drain_ms = drain_ms;
-    leave_pools(w);
+    /* The count includes the idle connections, so that closing them gives the others more time. */
     w->drain_count = count_left(w);
+    leave_pools(w);
     w->drain_timer.cb = on_tick;
     on_tick(&w->drain_timer);
 }

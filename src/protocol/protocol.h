@@ -102,9 +102,9 @@ struct protocol {
      * stops and returns true. src/net then resets the socket, but calls end() only when the pending
      * requests have finished. If it is NULL, a stopping node does not wait for any request. */
     bool (*announce_stop)(struct stream *s);
-    /* Runs when the node begins to stop, and makes the current request the connection's last. Returns
-     * false if there is none, and src/net then ends the connection. May be NULL if clients do not keep
-     * a pool of connections. */
+    /* Runs for an authenticated connection when the node begins to stop, and makes the current request
+     * its last. Returns false if there is none, and src/net then ends the connection. May be NULL if
+     * clients do not keep a pool of connections. */
     bool (*stop_reuse)(struct stream *s);
     /* Appends to `notes` what skip() needs to know about the connection. May be NULL. */
     void (*prepare_skip)(const struct stream *s, struct bytes *notes);

@@ -619,8 +619,6 @@ drop_delayed(struct http_conn *c)
     c->delayed = NULL;
 }
 
-/* A streamed response ends without its terminating chunk, so the client can detect that
- * it is incomplete. */
 bool
 http_conn_stop_reuse(struct http_conn *c)
 {
@@ -630,6 +628,8 @@ http_conn_stop_reuse(struct http_conn *c)
     return true;
 }
 
+/* A streamed response ends without its terminating chunk, so the client can detect that
+ * it is incomplete. */
 void
 http_conn_end(struct http_conn *c, unsigned status, struct http_io *io)
 {

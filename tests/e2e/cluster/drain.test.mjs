@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import net from "node:net";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { Cluster, Client, program, until } from "../lib/harness.mjs";
+import tls from "node:tls";
+import { Cluster, Client, program, sleep, until } from "../lib/harness.mjs";
 import { get, parseLogfmt, readLog } from "../lib/monitoring.mjs";
 
 const DRAIN_SECS = 8;
@@ -131,27 +131,37 @@ test("a follower closes its clients one after the other, and exits with 0", asyn
   cluster.run("start", String(id));
 });
 
-test("a stopping node keeps no HTTP connection that a retry could use", async (t) => {
+test("a stopping node closes its idle HTTP connections at once, and lets the others finish a request", async (t) => {
   const slow = await Cluster.up({ set: { "drain-secs": 600, "network-threads": 1 } });
   t.after(() => slow.down());
   const follower = slow.info.nodes.find(({ id }) => id !== slow.leader());
-  // The drain ends the oldest connections first, so it does not reach the others during this test.
-  const older = [];
-  while (older.length < 8) older.push(await slow.publisher({ node: follower.id - 1 }));
-  const { hostname, port } = new URL(follower.sqs);
-  const open = async (request) => {
-    const socket = net.connect(port, hostname).setEncoding("latin1");
-    socket.write(request);
-    await once(socket, "data");
+  const { hostname, port } = new URL(follower.admin);
+  const { id, secret } = slow.info.access_key;
+  const header = `POST /v1/queue/list HTTP/1.1\r\nHost: h\r\nAuthorization: Bearer ${id}:${secret}\r\nContent-Length: 2\r\n`;
+  const ask = async (socket, text = `${header}\r\n{}`) => {
+    socket.received = "";
+    socket.write(text);
+    return until(() => socket.received);
+  };
+  const open = async () => {
+    const socket = tls.connect({ host: hostname, port, ca: slow.ca }).setEncoding("latin1");
+    socket.on("data", (text) => (socket.received += text));
+    await once(socket, "secureConnect");
     return socket;
   };
-  const idle = await open("HEAD / HTTP/1.1\r\nHost: h\r\n\r\n");
-  const busy = await open("OPTIONS / HTTP/1.1\r\nHost: h\r\nContent-Length: 1\r\nExpect: 100-continue\r\n\r\n");
+  const pool = [];
+  while (pool.length < 8) pool.push(await open());
+  for (const socket of pool) assert.match(await ask(socket), /^HTTP\/1\.1 200/);
+  const [busy, ...idle] = pool;
+  assert.match(await ask(busy, `${header}Expect: 100-continue\r\n\r\n`), /^HTTP\/1\.1 100/);
+  const unused = await open();
+
   const stopped = slow.command("stop", String(follower.id));
-  await until(() => idle.destroyed, SOON_MS);
-  busy.write("x");
-  assert.match((await busy.toArray()).join(""), /^HTTP\/1\.1 2[^]*Connection: close/);
-  for (const client of older) client.drop();
+  await until(() => idle.every((socket) => socket.destroyed), SOON_MS);
+  await sleep(200); // The drain gets several turns in which it could interrupt the other two.
+  assert.match(await ask(busy, "{}"), /^HTTP\/1\.1 200[^]*Connection: close/);
+  assert.match(await ask(unused), /^HTTP\/1\.1 200/);
+  unused.destroy();
   await stopped;
 });
 
