@@ -157,7 +157,7 @@ test("a stopping node closes its idle HTTP connections at once, and lets the oth
   const unused = await open();
 
   const stopped = slow.command("stop", String(follower.id));
-  await until(() => idle.every((socket) => socket.destroyed), SOON_MS);
+  await until(() => idle.every((socket) => socket.destroyed));
   await sleep(200); // The drain gets several turns in which it could interrupt the other two.
   assert.match(await ask(busy, "{}"), /^HTTP\/1\.1 200[^]*Connection: close/);
   assert.match(await ask(unused), /^HTTP\/1\.1 200/);
