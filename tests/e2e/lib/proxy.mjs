@@ -21,24 +21,27 @@ export class PeerProxies {
   }
 
   /** Stops forwarding what the process pid, or with null every process, sends to the node ids in the list `to`. No
-   * connection is closed. */
+   * connection is closed. Each call adds a rule, until heal() removes them all. */
   block(pid, to) {
-    this.worker.postMessage({ pid, to });
-    return once(this.worker, "message");
+    return this.#order({ pid, to });
   }
 
   /** Delays all traffic by ms in each direction, for the rest of the proxies' life. */
   delay(ms) {
-    this.worker.postMessage({ delayMs: ms });
-    return once(this.worker, "message");
+    return this.#order({ delayMs: ms });
   }
 
   heal() {
-    return this.block(0, []);
+    return this.#order({});
   }
 
   close() {
     return this.worker.terminate();
+  }
+
+  #order(rule) {
+    this.worker.postMessage(rule);
+    return once(this.worker, "message");
   }
 }
 
@@ -63,10 +66,12 @@ function isFrom(socket, pid) {
 async function serve(nodes) {
   const accepted = new Map(); // from a socket to the id of the node that it leads to
   const ports = [];
-  let blocked = { to: [] };
+  let blocks = [];
   let delayMs = 0;
   const applyRule = (to, socket) =>
-    blocked.to.includes(to) && (blocked.pid === null || isFrom(socket, blocked.pid)) ? socket.pause() : socket.resume();
+    blocks.some((rule) => rule.to.includes(to) && (rule.pid === null || isFrom(socket, rule.pid)))
+      ? socket.pause()
+      : socket.resume();
   for (let to = 1; to <= nodes; to++) {
     const server = net.createServer({ noDelay: true }, (socket) => {
       const target = net.connect({ host: `127.0.1.${to}`, port: ports[0], noDelay: true });
@@ -90,7 +95,7 @@ async function serve(nodes) {
   }
   parentPort.on("message", (rule) => {
     if ("delayMs" in rule) delayMs = rule.delayMs;
-    else blocked = rule;
+    else blocks = "to" in rule ? [...blocks, rule] : [];
     accepted.forEach(applyRule);
     parentPort.postMessage("applied");
   });

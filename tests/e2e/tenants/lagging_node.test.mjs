@@ -60,6 +60,10 @@ test("a follower that lags denies nothing, and denies a wrong key once it has ca
   };
   const namesOf = (denials, wanted) => Object.keys(denials).filter((name) => denials[name] === wanted);
 
+  // The leader must not hear the follower either. It would renew the lease and delay the later changes once more, until
+  // the follower suspects it and accepts no connection.
+  const others = cluster.info.nodes.map(({ id }) => id).filter((id) => id !== node.id);
+  await proxies.block(cluster.pids()[node.id - 1], others);
   await proxies.block(null, [node.id]);
   const [fresh] = await Promise.all([
     operator.ok("key/create", { name: "new", allow: "*:admin" }),
