@@ -4,9 +4,12 @@ import { test } from "node:test";
 import { closeAll, connect, openChannel } from "../amqp091/support.mjs";
 import { Connection } from "../lib/amqp.mjs";
 import { Api } from "../lib/api.mjs";
-import { Client, Cluster, until } from "../lib/harness.mjs";
+import { Client, Cluster, sleep, until } from "../lib/harness.mjs";
 import { PeerProxies } from "../lib/proxy.mjs";
 import { HttpConnection, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
+
+// The leader confirms a change after half of this time, and the follower suspects it only after nearly all of it.
+const ELECTION_MS = 8000;
 
 const messageOf = (attempt) =>
   attempt.then(
@@ -16,8 +19,7 @@ const messageOf = (attempt) =>
 
 test("a follower that lags denies nothing, and denies a wrong key once it has caught up", async (t) => {
   const proxies = await PeerProxies.open(3);
-  // The leader confirms a change after half of this time, and the follower suspects it only after nearly all of it.
-  const cluster = await Cluster.up({ set: { ...proxies.settings, "election-timeout-ms": 8000 } });
+  const cluster = await Cluster.up({ set: { ...proxies.settings, "election-timeout-ms": ELECTION_MS } });
   t.after(async () => {
     await closeAll();
     cluster.down();
@@ -60,8 +62,10 @@ test("a follower that lags denies nothing, and denies a wrong key once it has ca
   };
   const namesOf = (denials, wanted) => Object.keys(denials).filter((name) => denials[name] === wanted);
 
-  // The leader must not hear the follower either. It would renew the lease and delay the later changes once more, until
-  // the follower suspects it and accepts no connection.
+  // A new leader delays every confirmation during its first lease, which would hide the ordinary wait for the follower.
+  await sleep(ELECTION_MS / 2);
+  // Both directions are blocked. Otherwise the leader would renew the lease and delay the later changes once more, and
+  // by then the follower could suspect the leader and accept no connection.
   const others = cluster.info.nodes.map(({ id }) => id).filter((id) => id !== node.id);
   await proxies.block(cluster.pids()[node.id - 1], others);
   await proxies.block(null, [node.id]);
