@@ -51,7 +51,7 @@ AC_DEFUN([hf_TRY_CFLAG], [
   CFLAGS=$hf_saved_CFLAGS
 ])
 
-HF_CFLAGS="-std=gnu11 -Wall -Wextra -Wshadow -Wconversion -Wstrict-prototypes -Wmissing-prototypes"
+HF_CFLAGS="-std=gnu23 -Wall -Wextra -Wshadow -Wconversion -Wstrict-prototypes -Wmissing-prototypes"
 HF_CFLAGS="$HF_CFLAGS -Wswitch-enum -Wvla -Wformat=2"
 # `make WERROR=-Werror` makes warnings errors, without another run of configure. The sanitized builds ignore it, because
 # gcc reports false positives at their optimization levels.
@@ -59,7 +59,8 @@ AC_SUBST([WERROR])
 AS_IF([test -z "$enable_sanitizers" && test "x$enable_fuzz" != xyes], [HF_CFLAGS="$HF_CFLAGS \$(WERROR)"])
 
 HF_HARDEN="-fPIE"
-HF_LDFLAGS="-pie -Wl,-z,relro,-z,now"
+# A crash report names the build id, which not every compiler requests by default.
+HF_LDFLAGS="-pie -Wl,-z,relro,-z,now,--build-id"
 hf_TRY_CFLAG([-fstack-protector-strong], [HF_HARDEN])
 hf_TRY_CFLAG([-fstack-clash-protection], [HF_HARDEN])
 
