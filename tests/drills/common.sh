@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Shell functions that the drills share.
 drills=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 export QX_LOCAL_CLUSTER=${QX_LOCAL_CLUSTER:-$drills/../../deploy/local-cluster}

@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Shell functions for the drills that install a site. host.sh boots each host with its own root file system, network and
 # systemd. The drill's process acts as the operator's machine. Needs root, iproute2, systemd, overlayfs and cgroup v2.
 #
