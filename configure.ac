@@ -11,6 +11,20 @@ AM_SILENT_RULES([yes])
 # Set the default CFLAGS before AC_PROG_CC, which would otherwise choose its own.
 : ${CFLAGS="-O2 -g"}
 AC_PROG_CC
+
+# docs/operations/building.md gives the reason for the option.
+AC_ARG_ENABLE([older-gcc],
+  [AS_HELP_STRING([--enable-older-gcc], [also accept GCC 14 and 15, for the packages and the container image])])
+AS_IF([test "x$enable_older_gcc" = xyes], [hf_gcc_min=14], [hf_gcc_min=16])
+AC_MSG_CHECKING([whether $CC is at least GCC $hf_gcc_min or clang 22])
+AC_COMPILE_IFELSE([AC_LANG_PROGRAM([[#if __GNUC__ < $hf_gcc_min && __clang_major__ < 22
+#error too old
+#endif
+]], [])], [AC_MSG_RESULT([yes])],
+  [AC_MSG_RESULT([no])
+   AC_MSG_ERROR([Holdfast needs GCC 16 or later, but $CC is version $($CC -dumpversion). Get it from https://gcc.gnu.org,
+or install micromamba and run: PATH=\$($srcdir/deploy/toolchain):\$PATH])])
+
 AM_PROG_AR
 AC_PROG_RANLIB
 AC_CHECK_TOOL([OBJCOPY], [objcopy], [objcopy])
@@ -35,7 +49,7 @@ AC_ARG_WITH([chartjs],
 AC_ARG_ENABLE([sanitizers],
   [AS_HELP_STRING([--enable-sanitizers=LIST], [build with -fsanitize=LIST (address,undefined or thread)])])
 AC_ARG_ENABLE([fuzz],
-  [AS_HELP_STRING([--enable-fuzz], [build the libFuzzer targets (needs CC=clang)])])
+  [AS_HELP_STRING([--enable-fuzz], [build the libFuzzer targets (needs CC=clang-22)])])
 
 AS_CASE([$enable_sanitizers], [yes], [enable_sanitizers=address,undefined], [no], [enable_sanitizers=])
 
@@ -70,7 +84,7 @@ AS_IF([test "x$enable_fuzz" = xyes],
    hf_fuzz_flags=
    hf_TRY_CFLAG([-fsanitize=fuzzer-no-link], [hf_fuzz_flags])
    AS_IF([test -z "$hf_fuzz_flags"],
-     [AC_MSG_ERROR([the compiler has no libFuzzer: use CC=clang; if that is what this is, run deploy/install-deps extra])])
+     [AC_MSG_ERROR([the compiler has no libFuzzer: use CC=clang-22; if that is what this is, run deploy/install-deps extra])])
    HF_SANITIZE="-fsanitize=fuzzer-no-link"])
 AS_IF([test -n "$enable_sanitizers"],
   [HF_SANITIZE="$HF_SANITIZE -fsanitize=$enable_sanitizers -fno-omit-frame-pointer"

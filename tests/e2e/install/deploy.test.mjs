@@ -126,15 +126,31 @@ test("install-deps names the missing packages of each distribution", () => {
   assert.equal(missing("ID=arch\n", withoutYajl).status, 1);
   assert.equal(missing("ID=arch\n", { "pkg-config": "true" }).status, 0);
   const nothingInstalled = { "dpkg-query": "false" };
-  assert.match(missing("ID=debian\n", nothingInstalled, "extra").stderr, /missing: gcc .* chromium/);
-  assert.match(missing("ID=debian\n", nothingInstalled, "test").stderr, /missing: gcc .* check /);
-  assert.doesNotMatch(
-    missing("ID=debian\n", nothingInstalled, "test").stderr,
-    /chromium|haproxy|valgrind|golang|clang-rt/,
-  );
+  assert.match(missing("ID=debian\n", nothingInstalled, "extra").stderr, /missing: binutils .* chromium/);
+  assert.match(missing("ID=debian\n", nothingInstalled, "test").stderr, /missing: binutils .* check /);
+  assert.doesNotMatch(missing("ID=debian\n", nothingInstalled, "test").stderr, /chromium|haproxy|valgrind|clang-rt/);
   assert.doesNotMatch(missing("ID=debian\n", nothingInstalled, "extra").stderr, /clang-tidy|llvm/);
-  assert.match(missing("ID=debian\n", nothingInstalled, "analysis").stderr, /clang-tidy llvm chromium/);
-  assert.match(missing("ID=ubuntu\nID_LIKE=debian\n", nothingInstalled, "extra").stderr, /missing: gcc (?!.*chromium)/);
+  assert.match(missing("ID=debian\n", nothingInstalled, "analysis").stderr, /chromium .* clang-tidy-22 llvm-22/);
+  assert.match(
+    missing("ID=ubuntu\nID_LIKE=debian\n", nothingInstalled, "extra").stderr,
+    /missing: binutils (?!.*(chromium|clang))/,
+  );
+});
+
+test("the README's commands stop at an old toolchain, and name the version and where to get it", () => {
+  const stop = (command, scripts) => {
+    const result = run(join(root, command), [], { env: { PATH: pathWith(scripts), HOME: workDir } });
+    assert.equal(result.status, 1);
+    return result.stderr;
+  };
+  for (const command of ["deploy/quickstart", "tests/run"]) {
+    assert.match(stop(command, { gcc: "echo 12" }), /GCC 16 or later, but gcc is version 12\. .*deploy\/toolchain/);
+    assert.match(stop(command, { gcc: "exit 127" }), /GCC 16 or later, but gcc does not run/);
+    assert.match(stop(command, { python3: "echo Python 3.9.2" }), /Python 3\.15 .* version 3\.9\.2\. .*python\.org/);
+  }
+  assert.match(stop("tests/run", { node: "echo v20.19.0" }), /Node\.js 26 .* version 20\.19\.0\. .*nodejs\.org/);
+  const env = { PATH: pathWith({ gcc: "echo 17", python3: "echo Python 3.15.0", go: "echo go version go1.100" }) };
+  assert.equal(run(join(root, "deploy/check-toolchain"), ["gcc", "python", "go"], { env }).status, 0);
 });
 
 test("both programs and the nodes report the same version", async () => {

@@ -47,6 +47,7 @@ before(() => {
   );
   cpSync(join(root, "tests/e2e/one"), join(tree, "tests/e2e/one"));
   write("skips.mjs", 'import test from "node:test";\ntest("mounts", { skip: "needs root" }, () => {});\n');
+  write("deploy/check-toolchain", "#!/bin/sh\n");
   write("deploy/install-deps", "#!/bin/sh\n");
   write(".gitignore", "/build/\n");
   git("init", "-q");

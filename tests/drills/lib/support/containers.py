@@ -21,7 +21,7 @@ import botocore.config
 import botocore.exceptions
 
 ROOT = Path(__file__).resolve().parents[4]
-BASE = "localhost/holdfast-drill-base"
+BASE = "localhost/holdfast-drill-trixie"
 PODMAN = ["podman", "--runtime", "runc", "--cgroup-manager", "cgroupfs", "--events-backend", "none"]
 counts = {"passed": 0, "failed": 0}
 
@@ -82,11 +82,10 @@ def build_image(tag, work, should_compile):
     """
     if run(*PODMAN, "image", "exists", BASE, check=False).returncode != 0:
         require("debootstrap")
-        system = platform.freedesktop_os_release()
-        if system["ID"] != "debian":
+        if platform.freedesktop_os_release()["ID"] != "debian":
             skip("the drill needs Debian")
         mirrors = run("apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian").stdout.split()
-        run("debootstrap", "--variant=minbase", system["VERSION_CODENAME"], work / "base", *mirrors[:1], timeout=1800)
+        run("debootstrap", "--variant=minbase", "trixie", work / "base", *mirrors[:1], timeout=1800)
         run("tar", "-C", work / "base", "--exclude=*.deb", "-cf", work / "base.tar", ".")
         run(*PODMAN, "import", work / "base.tar", BASE)
     options = []
