@@ -238,8 +238,9 @@ struct disk {
     /* The number of the segment that will be used next, which the background thread
      * creates in advance. */
     uint64_t next_segment;
-    uint64_t offset;           /* The append offset in the last segment. */
-    uint64_t segment_begin_ms; /* The time at which appends to the last segment began. */
+    uint64_t offset;              /* The append offset in the last segment. */
+    uint64_t segment_begin_ms;    /* The time at which appends to the last segment began. */
+    uint64_t segment_begin_syncs; /* The number of fsyncs until then. */
     uint64_t position;
     /* The n-th record appended since the disk was opened has the number number_base + n, modulo
      * 2^64. */
@@ -679,6 +680,10 @@ extern const struct rlog_disk_ops disk_ops;
 
 /* Appends a segment to d->segments. Its number must be the highest. */
 void disk_add_segment(struct disk *d, uint64_t number, uint64_t salt, uint64_t bytes);
+
+/* Returns the time until which a new segment may be filled with zeros (prepare.c), if the last
+ * segment ends at now_ms. */
+uint64_t disk_fill_deadline(const struct disk *d, uint64_t now_ms);
 
 /* Makes segment d->next_segment the one that receives appends, and requests the creation of its
  * successor from the background thread. */

@@ -18,6 +18,11 @@
 /* At most this part of a segment stays unused because the next record does not fit. */
 #define UNUSED_DIVISOR  4
 
+/* A log that grows faster fills a segment of the default size within two seconds. */
+static constexpr uint64_t FAST_BYTES_PER_MS = 8192;
+/* Zeros save one journal commit for each fsync, which is not worth this many additional bytes. */
+static constexpr uint64_t LARGE_COMMIT_BYTES = 128 << 10;
+
 static enum status
 op_write_term(void *ctx, uint64_t term, uint64_t vote)
 {
@@ -62,29 +67,33 @@ disk_add_segment(struct disk *d, uint64_t number, uint64_t salt, uint64_t bytes)
     d->segments[d->segment_count++] = (struct disk_segment){number, salt, bytes};
 }
 
-/* Returns until when a new segment may be filled with zeros (prepare.c), according to the growth of
- * the last one. Half of a segment's lifetime remains for finishing it, so that the writer does not
- * wait. With the pauses of background.c, zeros take an eighth of a steadily loaded device's time
- * at most. */
-static uint64_t
-fill_deadline(const struct disk *d, uint64_t now_ms)
+/* The growth of the last segment decides. Half of a segment's lifetime remains for finishing it, so
+ * that the writer does not wait. With the pauses of background.c, zeros take an eighth of a
+ * steadily loaded device's time at most. A fast log with large commits gets none. */
+uint64_t
+disk_fill_deadline(const struct disk *d, uint64_t now_ms)
 {
+    uint64_t elapsed_ms = now_ms - d->segment_begin_ms;
+    uint64_t syncs = histogram_count(&d->syncs) - d->segment_begin_syncs;
     if (d->offset < d->segment_bytes / 2) /* A start or a snapshot has ended the segment. */
         return UINT64_MAX;
-    return now_ms + (now_ms - d->segment_begin_ms) / 2;
+    if (d->offset / FAST_BYTES_PER_MS > elapsed_ms && d->offset / LARGE_COMMIT_BYTES > syncs)
+        return 0;
+    return now_ms + elapsed_ms / 2;
 }
 
 void
 disk_rotate(struct disk *d)
 {
     uint64_t now_ms = now_monotonic_ms();
-    uint64_t fill_until_ms = fill_deadline(d, now_ms);
+    uint64_t fill_until_ms = disk_fill_deadline(d, now_ms);
     struct disk_job *job = disk_job_new(JOB_ROTATE, 0);
     job->segment = d->next_segment;
     disk_add_segment(d, d->next_segment, disk_salt(d->salt_base, d->next_segment),
                      d->segment_bytes);
     d->offset = SEGMENT_HEADER_BYTES;
     d->segment_begin_ms = now_ms;
+    d->segment_begin_syncs = histogram_count(&d->syncs);
     d->next_segment++;
     disk_post(&d->writer, job);
 

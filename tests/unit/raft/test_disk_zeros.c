@@ -176,6 +176,37 @@ START_TEST(filling_ends_when_the_log_needs_the_segment)
 }
 END_TEST
 
+/* Returns the deadline for zeros after a segment of 16 MiB with this lifetime and these fsyncs. */
+static uint64_t
+deadline_after(uint64_t lifetime_ms, unsigned syncs)
+{
+    static struct disk d;
+    d = (struct disk){.segment_bytes = 16 << 20, .offset = 16 << 20, .segment_begin_syncs = 1000};
+    for (unsigned i = 0; i < 1000 + syncs; i++)
+        histogram_observe(&d.syncs, 1000);
+    return disk_fill_deadline(&d, lifetime_ms);
+}
+
+START_TEST(only_a_fast_log_with_large_commits_gets_no_zeros)
+{
+    ck_assert_uint_eq(deadline_after(2000, 127), 0);
+    ck_assert_uint_eq(deadline_after(2000, 128), 3000);
+    ck_assert_uint_eq(deadline_after(2048, 127), 3072);
+}
+END_TEST
+
+START_TEST(the_fsyncs_are_counted_for_each_segment)
+{
+    ck_assert_int_eq(diskrig_open(&g), ST_OK);
+    diskrig_submit(&g, 100, true);
+    diskrig_settle(&g);
+    uint64_t syncs = histogram_count(&g.disk->syncs);
+    ck_assert_uint_gt(syncs, g.disk->segment_begin_syncs);
+    fill_segment();
+    ck_assert_uint_ge(g.disk->segment_begin_syncs, syncs);
+}
+END_TEST
+
 /* A descheduled test lengthens the measured lifetime, and so can only raise the limit. */
 START_TEST(zeros_take_at_most_an_eighth_of_the_time_of_a_slow_device)
 {
@@ -287,6 +318,8 @@ suite_disk_zeros(void)
     tcase_add_checked_fixture(t, setup, teardown);
     tcase_add_test(t, the_first_segment_and_its_successors_are_filled_before_their_use);
     tcase_add_test(t, filling_ends_when_the_log_needs_the_segment);
+    tcase_add_test(t, only_a_fast_log_with_large_commits_gets_no_zeros);
+    tcase_add_test(t, the_fsyncs_are_counted_for_each_segment);
     tcase_add_test(t, zeros_take_at_most_an_eighth_of_the_time_of_a_slow_device);
     tcase_add_test(t, a_pause_follows_the_deletion_of_a_segment);
     tcase_add_test(t, a_stop_finishes_the_deletions_that_wait_for_a_pause);
