@@ -42,8 +42,8 @@ src_client_libholdfast_a_LIBADD = src/client/libholdfast.o
 LIBHOLDFAST_SONAME = libholdfast.so.0
 sharedexecdir = $(libdir)
 sharedexec_DATA = src/client/$(LIBHOLDFAST_SONAME)
-src/client/$(LIBHOLDFAST_SONAME): src/client/libholdfast.o
-	$(AM_V_CCLD)$(CC) -shared -Wl,-soname,$(LIBHOLDFAST_SONAME) -Wl,-z,relro,-z,now $(HF_SANITIZE) -pthread \
+src/client/$(LIBHOLDFAST_SONAME): src/client/libholdfast.o Makefile
+	$(AM_V_CCLD)$(CC) -shared -Wl,-soname,$(LIBHOLDFAST_SONAME) -Wl,-z,relro,-z,now,--build-id $(HF_SANITIZE) -pthread \
 	    $(CFLAGS) $(LDFLAGS) -o $@ src/client/libholdfast.o $(OPENSSL_LIBS)
 
 pkgconfigdir = $(libdir)/pkgconfig

@@ -6,7 +6,7 @@ import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { appendFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { constants } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
 import { Cluster, program, root, until } from "../lib/harness.mjs";
 import { readLog } from "../lib/monitoring.mjs";
@@ -62,6 +62,13 @@ test("the template asks for the commands of the troubleshooting page", () => {
   assert.deepEqual(commands, commandsIn(page.split("## Reporting a bug")[1]));
 });
 
+test("holdfastctl and the shared library have build ids", () => {
+  const library = join(dirname(program("ctl", "holdfastctl")), "../client/libholdfast.so.0");
+  // HOLDFAST_BIN may name a directory that has only the programs.
+  for (const file of [program("ctl", "holdfastctl"), ...(process.env.HOLDFAST_BIN ? [] : [library])])
+    assert.match(output("readelf", "--notes", file), /Build ID: \w+/, file);
+});
+
 // A sanitizer writes its own report.
 const skip = /__[at]san_init/.test(readFileSync(server, "latin1")) && "the server has a sanitizer";
 
@@ -73,7 +80,7 @@ for (const [thread, file] of [
   ["hf-metrics", "src/metrics/http.c"],
   ["hf-log", "src/base/log_relay.c"],
 ])
-  test(`a crash of the thread ${thread} logs a backtrace`, { skip }, async () => {
+  test(`a crash of the thread ${thread} logs a backtrace`, { skip }, async (t) => {
     const [pid] = cluster.pids();
     const crashes = () => readLog(node).filter((line) => line.event === "process.crashed");
     const count = crashes().length;
@@ -82,15 +89,17 @@ for (const [thread, file] of [
     );
     // Linux prefers the thread whose id is given, unless that thread blocks the signal.
     process.kill(Number(task), "SIGSEGV");
+    t.after(async () => {
+      await until(() => !JSON.parse(cluster.run("status", "--json")).nodes[0].pid);
+      cluster.run("start", "1");
+      await cluster.waitLeader();
+    });
     const crash = await until(() => crashes()[count]);
     assert.deepEqual([crash.signal, crash.thread], ["SIGSEGV", thread]);
     assert.equal(`holdfastd ${crash.version}\n`, output(server, "--version"));
     assert.ok(output("readelf", "--notes", server).includes(`Build ID: ${crash.build_id}\n`), crash.build_id);
     const functions = output("addr2line", "-fip", "-e", server, ...crash.backtrace.split(" "));
     assert.match(functions, new RegExp(`\\w at \\S*${file}\\S*:\\d+`));
-    await until(() => !JSON.parse(cluster.run("status", "--json")).nodes[0].pid);
-    cluster.run("start", "1");
-    await cluster.waitLeader();
   });
 
 test("no thread of holdfastctl blocks a fault, and its crash is logged", { skip }, async (t) => {
