@@ -208,7 +208,9 @@ await Promise.all(
     const tests = new RegExp(flags.only).test(OWN_TESTS) ? LANGUAGES[language].tests : [];
     const left = [
       ...tests.map((command) => () => runTests(shared, language, command)),
-      ...scenarios.filter(({ together }) => !together).map((scenario) => () => perform(shared, scenario, language)),
+      ...scenarios
+        .filter(({ together, except }) => !together && except !== language)
+        .map((scenario) => () => perform(shared, scenario, language)),
     ];
     return lanes.map(async () => {
       while (left.length > 0) await left.shift()();

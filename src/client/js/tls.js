@@ -4,8 +4,8 @@ const { checkServerIdentity, createSecureContext } = require("node:tls");
 
 class Tls {
   #secureContext;
-  // The latest TLS session for each server certificate that the client has verified: { certificate, ticket }. The key is
-  // the host name under which the certificate was verified.
+  // The latest TLS session with each host name: { certificate, ticket }. Node.js resumes a session only with the name for
+  // which it has verified the certificate.
   #sessions = new Map();
 
   /** ca contains the trusted certificates in PEM format. If it is undefined, Node's default trust store applies. */
@@ -20,7 +20,7 @@ class Tls {
   prepare(url) {
     const host = new URL(url).hostname.replace(/^\[|\]$/g, "");
     this.#deleteExpiredSessions();
-    const offered = this.#sessions.get(host) ?? this.#findSessionFor(host);
+    const offered = this.#sessions.get(host);
     let certificate = offered?.certificate;
     const options = {
       secureContext: this.#secureContext,
@@ -37,15 +37,6 @@ class Tls {
       const isValid = Date.now() < Date.parse(certificate?.valid_to);
       if (!isValid) this.#sessions.delete(host);
     }
-  }
-
-  /**
-   * Returns a session with another node whose certificate is also valid for the host. The check is essential, because
-   * the server presents no certificate when it resumes a session.
-   */
-  #findSessionFor(host) {
-    const isValid = ({ certificate }) => certificate && checkServerIdentity(host, certificate) === undefined;
-    return [...this.#sessions.values()].find(isValid);
   }
 }
 
