@@ -71,18 +71,18 @@ export async function runIncident(cluster, minutes) {
       clientname: `${queue.name}-${randomUUID().slice(0, 5)}:${7 + index}`,
       clientlibrary: "holdfast-python/0.1.0",
     });
-    consumer.socket.on("message", () => {
-      for (const { id } of consumer.frames.splice(0).filter((frame) => frame.body)) {
-        if (isIncident && leaves) return consumer.send({ logout: true });
-        if (isIncident && hangs && index === 0) continue;
-        setTimeout(() => consumer.send({ id, ...((isIncident && fail?.()) || { ack: 1 }) }), workMs);
-      }
+    let hasLeft = false;
+    consumer.onFrames(({ id, body }) => {
+      if (!body || hasLeft || (isIncident && hangs && index === 0)) return;
+      hasLeft = isIncident && leaves;
+      if (hasLeft) consumer.send({ logout: true });
+      else setTimeout(() => consumer.send({ id, ...((isIncident && fail?.()) || { ack: 1 }) }), workMs);
     });
   }
 
   async function publish(queue, { rate, surge = 1, delay = 0 }) {
     const publisher = await queue.client("publisher");
-    publisher.socket.on("message", () => publisher.frames.splice(0));
+    publisher.onFrames(() => {});
     for (let second = 0; !publisher.closeCode; second++) {
       const tide = 1 + 0.2 * Math.sin(second / 40 + rate);
       for (let n = Math.floor(rate * tide * (isIncident ? surge : 1) + Math.random()); n > 0; n--) {

@@ -95,16 +95,15 @@ async function subscriber(i) {
   while (draining) {
     let link = null;
     try {
-      link = await cluster.logIn("subscriber", { capacity: 30 }, own.pick(cluster.nodes), (frame) => {
+      link = await cluster.logIn("subscriber", { capacity: 30 }, own.pick(cluster.nodes), (frame, from) => {
         if (frame.body === undefined) return;
         const { k, bad } = readBody(frame.body);
         if (bad) broken++;
         received.add(k);
-        const from = link;
         const acknowledge = () => {
-          if (from?.shut) return;
+          if (from.shut) return;
           if (loading && confirmed.size - received.size < LAG) setTimeout(acknowledge, 50);
-          else (from ?? link)?.request({ id: frame.id, ack: 1 }).catch(() => {});
+          else from.request({ id: frame.id, ack: 1 }).catch(() => {});
         };
         // Some acks are delayed further, so that old messages are in flight.
         setTimeout(acknowledge, own.chance(0.05) ? own.int(1000, 8000) : 0);

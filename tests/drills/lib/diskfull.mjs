@@ -123,13 +123,13 @@ async function subscriber(i) {
     }
     let link = null;
     try {
-      link = await cluster.logIn("subscriber", { capacity: 60 }, own.pick(cluster.nodes), (frame) => {
+      link = await cluster.logIn("subscriber", { capacity: 60 }, own.pick(cluster.nodes), (frame, from) => {
         if (frame.body === undefined) return;
         const { k, bad } = readBody(frame.body);
         if (bad) broken++;
         if (acked.has(k)) again++;
         received.add(k);
-        link?.request({ id: frame.id, ack: 1 }).then(
+        from.request({ id: frame.id, ack: 1 }).then(
           (reply) => reply.status === "Success." && acked.add(k),
           () => {},
         );

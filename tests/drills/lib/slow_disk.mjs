@@ -30,9 +30,7 @@ async function publish(client, count = 1, bytes = 10, window = 1) {
 
 async function consume() {
   const subscriber = await cluster.subscriber(100);
-  subscriber.socket.on("message", () => {
-    for (const { id, body } of subscriber.frames.splice(0)) if (body) subscriber.send({ id, ack: 1 });
-  });
+  subscriber.onFrames(({ id, body }) => body && subscriber.send({ id, ack: 1 }));
 }
 
 async function frozen() {

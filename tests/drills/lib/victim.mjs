@@ -221,7 +221,7 @@ export class World {
           ca: this.cluster.ca,
           deflate: false,
           opTimeoutMs: 15000,
-          onFrame: (f) => onFrame(f, link),
+          onFrame,
         });
         try {
           await link.ready;

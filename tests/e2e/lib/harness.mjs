@@ -294,6 +294,14 @@ export class Client {
     }
   }
 
+  /** Passes every frame to take() instead of collecting it. It begins with the frames that are already here, because
+   * deliveries can arrive in the same tick as the reply to the login. Replies are then no longer available to ask(). */
+  onFrames(take) {
+    const pass = () => this.frames.splice(0).forEach((frame) => take(frame));
+    this.socket.on("message", pass);
+    pass();
+  }
+
   send(value) {
     this.socket.send(typeof value === "string" ? value : JSON.stringify(value));
   }

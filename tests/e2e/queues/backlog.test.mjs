@@ -71,16 +71,11 @@ function corrupt(id, file, victim) {
 async function consume(queue) {
   const consumer = await t.client(queue, "subscriber", { capacity: 50 });
   const received = [];
-  const take = () =>
-    consumer.frames
-      .splice(0)
-      .filter((frame) => frame.body)
-      .forEach((message) => {
-        received.push(message);
-        consumer.send({ id: message.id, ack: 1 });
-      });
-  consumer.socket.on("message", take);
-  take();
+  consumer.onFrames((message) => {
+    if (!message.body) return;
+    received.push(message);
+    consumer.send({ id: message.id, ack: 1 });
+  });
   return received;
 }
 

@@ -54,10 +54,7 @@ async function publish(count, fields) {
 /** Consumes messages until the queue is empty and only the permanent clients are connected. */
 async function settle() {
   const drain = await cluster.subscriber(1024, { node: 2 });
-  drain.socket.on("message", (data) => {
-    const { id, body } = JSON.parse(String(data));
-    if (body !== undefined) drain.send({ id, ack: 1 });
-  });
+  drain.onFrames(({ id, body }) => body !== undefined && drain.send({ id, ack: 1 }));
   const wanted = {
     messages: 0,
     publishers: 1,
@@ -73,7 +70,7 @@ async function settle() {
     assert.deepEqual(await live(), wanted);
     return true;
   });
-  await drain.ask({ logout: true });
+  drain.send({ logout: true });
   await drain.closed;
 }
 

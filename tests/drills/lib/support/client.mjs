@@ -4,6 +4,9 @@ import { WebSocket } from "../../../e2e/lib/ws.mjs";
 export class Unknown extends Error {}
 
 // A WebSocket connection that matches replies to requests by their "context".
+//
+// Several frames can arrive in one tick. onFrame(frame, link) may therefore see a frame before the code that awaits an
+// earlier reply has continued. Whatever must happen in the order of the frames belongs in the onReply of request().
 export class Link {
   constructor({
     url,
@@ -48,7 +51,7 @@ export class Link {
     try {
       frame = JSON.parse(String(data));
     } catch {
-      this.onFrame({ broken: true });
+      this.onFrame({ broken: true }, this);
       return;
     }
     if (frame.status !== undefined && frame.context !== undefined) {
@@ -60,7 +63,7 @@ export class Link {
       }
       return;
     }
-    if (frame.body !== undefined || frame.deleted || frame.movedtodlq) this.onFrame(frame);
+    if (frame.body !== undefined || frame.deleted || frame.movedtodlq) this.onFrame(frame, this);
     else if (frame.status === "Failure." && this.pending.size === 1) {
       // The reply to a rejected login has no context if the server could not parse the request.
       const [[key, waiter]] = this.pending;
@@ -82,7 +85,7 @@ export class Link {
     this.onShut(this.how, code, reason);
   }
 
-  request(fields, timeoutMs = this.opTimeoutMs) {
+  request(fields, timeoutMs = this.opTimeoutMs, onReply = () => {}) {
     if (this.shut) return Promise.reject(new Unknown("closed"));
     const context = this.next++;
     return new Promise((resolve, reject) => {
@@ -91,7 +94,7 @@ export class Link {
         reject(new Unknown("no reply in time"));
         this.drop("timeout");
       }, timeoutMs);
-      this.pending.set(context, { resolve, reject, timer });
+      this.pending.set(context, { resolve: (reply) => (onReply(reply), resolve(reply)), reject, timer });
       this.ws.send(JSON.stringify({ ...fields, context }), (error) => {
         if (error && this.pending.delete(context)) {
           clearTimeout(timer);

@@ -164,9 +164,9 @@ const login = (role, more = {}) => ({
   queuetype: "distribute",
   ...more,
 });
-async function enter(link, fields) {
+async function enter(link, fields, onLoggedIn) {
   await link.ready;
-  const reply = await link.request(fields);
+  const reply = await link.request(fields, undefined, (r) => r.status === "Success." && onLoggedIn?.(r));
   if (reply.status !== "Success.") {
     link.drop("refused");
     const error = new Error(`login refused: ${reply.code} ${reply.reason}`);
@@ -251,14 +251,12 @@ async function subscriber(i) {
       if (link.shut) return;
       log({ e: "set", x: link.x, id, ack });
       try {
-        const reply = await link.request({ id, ack });
+        const reply = await link.request({ id, ack }, undefined, ({ status, code }) =>
+          log({ e: status === "Success." ? "set-ok" : "set-err", x: link.x, id, ack, code }),
+        );
         if (reply.status === "Success.") {
-          log({ e: "set-ok", x: link.x, id, ack });
           if (ack && d >= 1 && recentlyGone.push(id) > 200) recentlyGone.shift();
-        } else {
-          log({ e: "set-err", x: link.x, id, ack, code: reply.code });
-          if (!ack && reply.code === 305) await settle(link, id, d, 1);
-        }
+        } else if (!ack && reply.code === 305) await settle(link, id, d, 1);
       } catch {
         log({ e: "set-unk", x: link.x, id, ack });
       }
@@ -294,12 +292,14 @@ async function subscriber(i) {
       const withReplay = rng.chance(0.6);
       const t0 = now();
       // Frames can follow the reply at once, so the session is logged as soon as it is known.
+      const logSession = ({ sessionid: sid }) =>
+        log({ e: "sess", x: link.x, sid, prev: again?.sid, cap, replay: again ? withReplay : undefined, t0 });
       const fields = again
         ? login("subscriber", { sessionid: again.sid, replay: withReplay })
         : login("subscriber", { capacity: cap });
       let reply;
       try {
-        reply = await enter(link, fields);
+        reply = await enter(link, fields, logSession);
       } catch (error) {
         if (again && (error.code === 109 || error instanceof Unknown || error.code !== undefined)) {
           const passed = now() - again.tDrop;
@@ -314,15 +314,6 @@ async function subscriber(i) {
         }
         throw error;
       }
-      log({
-        e: "sess",
-        x: link.x,
-        sid: reply.sessionid,
-        prev: again?.sid,
-        cap,
-        replay: again ? withReplay : undefined,
-        t0,
-      });
       saved = null;
       const until = now() + rng.int(1500, 12000);
       while (listening && !link.shut && now() < until) {

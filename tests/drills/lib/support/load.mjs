@@ -75,12 +75,12 @@ export class Load {
     while (this.isDraining) {
       let link = null;
       try {
-        link = await this.#enter("subscriber", { capacity: 64 }, rng, (frame) => {
+        link = await this.#enter("subscriber", { capacity: 64 }, rng, (frame, from) => {
           if (frame.body === undefined) return;
           const { k, bad } = readBody(frame.body);
           if (bad) this.broken++;
           this.received.set(k, (this.received.get(k) ?? 0) + 1);
-          link?.request({ id: frame.id, ack: 1 }).catch(() => {});
+          from.request({ id: frame.id, ack: 1 }).catch(() => {});
         });
         while (this.isDraining && !link.shut) await sleep(50);
         if (!link.shut) await link.request({ logout: true });
