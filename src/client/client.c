@@ -37,6 +37,22 @@ client_fail(struct holdfast_error *error, int code, const char *format, ...)
     return code;
 }
 
+int
+client_check_reserved(const char *type,
+                      const uint64_t *words,
+                      size_t count,
+                      struct holdfast_error *error)
+{
+    for (size_t i = 0; i < count; i++)
+        if (words[i] != 0)
+            return client_fail(
+                error, HOLDFAST_INVALID,
+                "struct %s is not initialized, or sets a field that libholdfast " HOLDFAST_VERSION
+                " lacks: initialize it with {0}, or upgrade the library",
+                type);
+    return 0;
+}
+
 void
 client_log(const struct holdfast *c, enum holdfast_level level, const char *format, ...)
 {

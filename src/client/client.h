@@ -74,6 +74,14 @@ struct holdfast {
 
 /* Stores code and the formatted reason in error, unless error is NULL. Returns code. */
 int client_fail(struct holdfast_error *error, int code, const char *format, ...) PRINTF_LIKE(3, 4);
+/* Returns HOLDFAST_INVALID unless the reserved space of *s, which is a `struct type`, is zero. A
+ * program that leaves it undefined would otherwise work until a later library reads an option there. */
+#define CLIENT_CHECK_RESERVED(type, s, error)                                                      \
+    client_check_reserved(#type, (s)->reserved, sizeof(s)->reserved / sizeof(uint64_t), error)
+int client_check_reserved(const char *type,
+                          const uint64_t *words,
+                          size_t count,
+                          struct holdfast_error *error);
 /* Copies the options and creates a client without connecting. If login is not NULL, it validates
  * the options, and the client ignores options->access_key and the environment. Returns 0,
  * HOLDFAST_INVALID or HOLDFAST_SYSTEM. */

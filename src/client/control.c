@@ -318,6 +318,8 @@ declare(struct holdfast *client,
     struct control c = {.is_sent = false};
     int code = client_check_queue(name != NULL ? name : "", error);
     if (code == 0)
+        code = CLIENT_CHECK_RESERVED(holdfast_subscription, s, error);
+    if (code == 0)
         code = make_declaration(noun, verb, name, s, &request, error);
     c.request = slice_of(request.data, request.size);
     if (code == 0 && execute(client, &c) != 0)

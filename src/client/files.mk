@@ -38,8 +38,8 @@ lib_LIBRARIES = src/client/libholdfast.a
 src_client_libholdfast_a_SOURCES =
 src_client_libholdfast_a_LIBADD = src/client/libholdfast.o
 
-# Increase this number, here and in deploy/debian, when a structure that applications allocate changes.
-LIBHOLDFAST_SONAME = libholdfast.so.0
+# A new field or function keeps this number: see "Extend the C library" in docs/CONTRIBUTING.md.
+LIBHOLDFAST_SONAME = libholdfast.so.1
 sharedexecdir = $(libdir)
 sharedexec_DATA = src/client/$(LIBHOLDFAST_SONAME)
 src/client/$(LIBHOLDFAST_SONAME): src/client/libholdfast.o Makefile

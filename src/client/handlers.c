@@ -353,6 +353,8 @@ read_options(const struct holdfast_consume_options *given,
     if (given == NULL || (given->handler == NULL) == (given->batch_handler == NULL))
         return client_fail(error, HOLDFAST_INVALID,
                            "set exactly one of the options handler and batch_handler");
+    if (CLIENT_CHECK_RESERVED(holdfast_consume_options, given, error) != 0)
+        return HOLDFAST_INVALID;
     *o = *given;
     o->concurrency = MAX(o->concurrency, 1);
     if (o->handler != NULL)

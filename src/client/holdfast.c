@@ -15,8 +15,11 @@ holdfast_create(const struct holdfast_options *options,
                 struct holdfast_error *error)
 {
     const struct holdfast_options defaults = {.urls = NULL};
+    if (options == NULL)
+        options = &defaults;
     *ret_client = NULL;
-    return client_create(options != NULL ? options : &defaults, NULL, ret_client, error);
+    int code = CLIENT_CHECK_RESERVED(holdfast_options, options, error);
+    return code != 0 ? code : client_create(options, NULL, ret_client, error);
 }
 
 int

@@ -3,7 +3,10 @@
  *
  * libholdfast(3) is the complete reference. A field that is zero or NULL has its
  * default value. Functions that can fail return 0 or an error code, and fill *error
- * unless it is NULL. Arguments are copied. Any number of threads may share a client. */
+ * unless it is NULL. Arguments are copied. Any number of threads may share a client.
+ *
+ * The arrays named `reserved` are the space for later fields. Give an initializer to each
+ * structure that the library reads, so that they are zero. */
 #ifndef HOLDFAST_H
 #define HOLDFAST_H
 
@@ -59,6 +62,7 @@ enum holdfast_code {
 struct holdfast_error {
     int code;
     char reason[1024]; /* A human-readable description. */
+    uint64_t reserved[8];
 };
 
 /* --- Logging, events and tracing --- */
@@ -151,11 +155,12 @@ struct holdfast_options {
     holdfast_begin_span_cb *begin_span;
     holdfast_end_span_cb *end_span;
     void *context; /* The last argument of the four callbacks above. */
+    uint64_t reserved[32];
 };
 
 /* Creates a client that checks the options, reads the environment and connects at its first
  * use, so a server can start while the cluster is down. options may be NULL. Free the client
- * with holdfast_close(). Fails only with HOLDFAST_SYSTEM. */
+ * with holdfast_close(). Fails only with HOLDFAST_SYSTEM, or if `reserved` is not zero. */
 int holdfast_create(const struct holdfast_options *options,
                     struct holdfast **ret_client,
                     struct holdfast_error *error);
@@ -197,6 +202,7 @@ struct holdfast_subscription {
     /* The part of a message that the policy tests: "attributes" (default) or "body". */
     const char *policy_scope;
     const char *form; /* The delivery form: "native" (default), "raw" or "sns". */
+    uint64_t reserved[16];
 };
 
 /* Creates a queue with a dead-letter queue and subscribes it to a topic, unless the queue
@@ -270,6 +276,7 @@ struct holdfast_publication {
     /* Replaces the client's publish_timeout_ms, and also applies to holdfast_publish_async(),
      * which has no limit by default. */
     uint32_t timeout_ms;
+    uint64_t reserved[16];
 };
 
 /* What a publish with a job id has done. */
@@ -289,6 +296,7 @@ struct holdfast_publish_result {
      * first message, which may have been deleted. */
     bool is_duplicate;
     enum holdfast_job_result job;
+    uint64_t reserved[8];
 };
 
 /* The outcome of one message of holdfast_publish_many(). */
@@ -355,6 +363,7 @@ struct holdfast_job {
     /* These two are empty without the inspect or manage permission. */
     char consumer[129];
     char last_error[257];
+    uint64_t reserved[64];
 };
 
 /* Looks up the pending job with this id, or else the last one that has finished. ret_job may be
@@ -397,6 +406,7 @@ struct holdfast_schedule {
     const char *subject;
     const struct holdfast_attribute *attributes;
     size_t attribute_count;
+    uint64_t reserved[16];
 };
 
 enum holdfast_schedule_state {
@@ -417,6 +427,7 @@ struct holdfast_schedule_status {
     /* The effect of holdfast_declare_schedule(). */
     bool is_created;
     bool is_changed;
+    uint64_t reserved[64];
 };
 
 /* Creates a schedule or replaces its definition. An equal definition changes nothing, and a paused
@@ -589,6 +600,7 @@ struct holdfast_consume_options {
     /* If true, a finishing consumer requeues the unsettled messages for which a handler
      * returned HOLDFAST_KEEP. If false, it waits until they are settled. */
     bool requeues_kept;
+    uint64_t reserved[16];
 };
 
 /* Consumes from a queue or subscription, and uses the calling thread as one of the

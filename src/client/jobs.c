@@ -212,6 +212,8 @@ holdfast_declare_schedule(struct holdfast *client,
     struct call c;
     if (schedule == NULL || schedule->text == NULL)
         return client_fail(error, HOLDFAST_INVALID, "a schedule requires a body in the field text");
+    if (CLIENT_CHECK_RESERVED(holdfast_schedule, schedule, error) != 0)
+        return HOLDFAST_INVALID;
     call_init(&c, "schedule declare", target, "name", name);
     put_optional(&c, "cron", schedule->cron);
     put_optional(&c, "time-zone", schedule->time_zone);

@@ -160,6 +160,8 @@ message_put(struct json_writer *w, const struct holdfast_publication *m)
 static int
 check(const struct holdfast_publication *m, struct holdfast_error *error)
 {
+    if (CLIENT_CHECK_RESERVED(holdfast_publication, m, error) != 0)
+        return HOLDFAST_INVALID;
     const char *fault = find_fault(m);
     if (fault != NULL)
         return client_fail(error, HOLDFAST_INVALID, "%s", fault);

@@ -244,6 +244,25 @@ a_client_reads_the_environment_at_the_first_use_that_finds_it(void)
     assert(holdfast_close(lazy, NULL) == 0);
 }
 
+static void
+structures_with_undefined_reserved_space_are_rejected(void)
+{
+    const struct holdfast_options options = {.reserved[0] = 1};
+    const struct holdfast_subscription subscription = {.topic = "events", .reserved[1] = 1};
+    const struct holdfast_schedule schedule = {.text = "a", .every_secs = 9, .reserved[2] = 1};
+    const struct holdfast_consume_options consume = {.handler = expect_cb, .reserved[3] = 1};
+    struct holdfast_error error;
+    struct holdfast *other;
+    assert(holdfast_connect(&options, &other, &error) == HOLDFAST_INVALID && other == NULL);
+    assert(strstr(error.reason, "struct holdfast_options is not initialized") != NULL);
+    assert(publish((struct holdfast_publication){.text = "a", .reserved[4] = 1}) ==
+           HOLDFAST_INVALID);
+    assert(holdfast_bind(client, QUEUE, &subscription, NULL) == HOLDFAST_INVALID);
+    assert(holdfast_declare_schedule(client, QUEUE, "s", &schedule, NULL, NULL) ==
+           HOLDFAST_INVALID);
+    assert(holdfast_consume(client, QUEUE, &consume, NULL) == HOLDFAST_INVALID);
+}
+
 int
 main(void)
 {
@@ -254,6 +273,7 @@ main(void)
     assert(holdfast_declare_queue(client, QUEUE, " max-deliveries=5  dispatch=round-robin ",
                                   NULL) == 0);
     invalid_messages_are_rejected_before_sending();
+    structures_with_undefined_reserved_space_are_rejected();
     a_callback_may_publish_but_not_wait();
     kept_messages_are_requeued_and_outlive_their_consumer();
     the_first_verdict_applies_and_max_messages_fetches_no_extra_message();

@@ -57,7 +57,7 @@ function installClients() {
   cpSync(join(root, "src/client/js"), join(home, "node_modules/holdfast-mq"), { recursive: true });
   cpSync(join(root, "src/client/python/holdfast"), join(home, "holdfast"), { recursive: true });
   symlinkSync(join(root, "tests/e2e/node_modules/ws"), join(home, "node_modules/ws"));
-  const library = join(dirname(program("ctl", "holdfastctl")), "../client/libholdfast.so.0");
+  const library = join(dirname(program("ctl", "holdfastctl")), "../client/libholdfast.so.1");
   const words = ["-x", "c", "-", "-x", "none", library, `-I${root}/src/client`, `-Wl,-rpath,${dirname(library)}`];
   execFileSync("cc", [...words, "-o", join(home, "publish-c")], { input: C_CLIENT });
 }

@@ -63,7 +63,7 @@ test("the template asks for the commands of the troubleshooting page", () => {
 });
 
 test("holdfastctl and the shared library have build ids", () => {
-  const library = join(dirname(program("ctl", "holdfastctl")), "../client/libholdfast.so.0");
+  const library = join(dirname(program("ctl", "holdfastctl")), "../client/libholdfast.so.1");
   // HOLDFAST_BIN may name a directory that has only the programs.
   for (const file of [program("ctl", "holdfastctl"), ...(process.env.HOLDFAST_BIN ? [] : [library])])
     assert.match(output("readelf", "--notes", file), /Build ID: \w+/, file);

@@ -1,12 +1,14 @@
-// Tests the installed libholdfast: pkg-config, exported symbols, the README's program and the examples.
+// Tests the installed libholdfast: pkg-config, exported symbols, the README's program, the examples,
+// and programs that were built with an earlier header.
 // tests/clients/scenarios.json tests its behaviour under faults.
 import assert from "node:assert/strict";
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
+import { breaksBetween, withLaterFields } from "../lib/c_header.mjs";
 import { Cluster, printed, program, root, until } from "../lib/harness.mjs";
 
 const build = join(root, "build");
@@ -65,7 +67,7 @@ for (const kind of ["shared", "static"])
       kind,
       ...flags.trim().split(/ +/),
     );
-    assert.equal(run("readelf", "-d", kind).includes("libholdfast.so.0"), kind === "shared");
+    assert.equal(run("readelf", "-d", kind).includes("libholdfast.so.1"), kind === "shared");
     assert.equal(run(`./${kind}`), 'got {"order":1234}\n');
   });
 
@@ -99,6 +101,66 @@ test("threads, callbacks, kept messages, tracing hooks and consumer limits work"
   run(join(build, "tests/clients/calls"));
   const { messages, saved_sessions } = cluster.ctl(1, "queue", "show", "calls");
   assert.deepEqual([messages, saved_sessions], [0, 0]);
+});
+
+const releasedHeader = (soname) => read(`tests/clients/c/released/${soname}/holdfast.h`);
+
+/** Builds a program with the released header of a soname, links it with the library, and returns its path. */
+function buildReleased(soname, library) {
+  const directory = join(root, "tests/clients/c/released");
+  run("cc", "-std=c99", `-I${directory}/${soname}`, `${directory}/program.c`, library, "-o", `released-${soname}`);
+  return join(cluster.dir, `released-${soname}`);
+}
+
+test("the header keeps every released field, constant and function", () => {
+  assert.deepEqual(breaksBetween(releasedHeader(1), read("src/client/holdfast.h")), []);
+});
+
+test("the comparison of headers accepts fields in the reserved space, and finds other changes", () => {
+  const header = releasedHeader(1);
+  assert.deepEqual(breaksBetween(header, withLaterFields(header)), []);
+  for (const [from, to, expected] of [
+    ["uint32_t grace_ms;", "uint32_t later; uint32_t grace_ms;", /holdfast_options.grace_ms/],
+    ["bool is_copy;", "bool is_copy; bool later;", /holdfast_options.later/], // Padding can have any value.
+    ["char last_error[257];", "char last_error[300];", /holdfast_job/],
+    ["HOLDFAST_JOB_NONE,", "HOLDFAST_JOB_NONE, HOLDFAST_LATER,", /HOLDFAST_JOB_CREATED/],
+    ["holdfast_flush(", "holdfast_flush(int later, ", /holdfast_flush/],
+  ])
+    assert.match(breaksBetween(header, header.replace(from, to)).join(), expected);
+});
+
+test("a program that was built with the released header works with this library, and after new fields", () => {
+  const built = buildReleased(1, join(libdir, "libholdfast.so"));
+  assert.equal(run(built, "released"), "ok\n");
+
+  // The later library fails a call unless each new option has its default.
+  const later = join(cluster.dir, "later");
+  mkdirSync(join(later, "client"), { recursive: true });
+  writeFileSync(join(later, "client/holdfast.h"), withLaterFields(read("src/client/holdfast.h")));
+  const check = "#undef CLIENT_CHECK_RESERVED\n#define CLIENT_CHECK_RESERVED(type, s, error) ((s)->later != 0)\n";
+  writeFileSync(join(later, "client/client.h"), read("src/client/client.h") + check);
+  const sources = "$(addprefix $(srcdir)/,$(filter %.c,$(src_client_libpic_a_SOURCES)))";
+  const flags = `-iquote ${later} -O0 -g0 -w -fno-lto -fPIC -shared -o ${later}/libholdfast.so.1`;
+  run("make", "-s", "-C", build, `--eval=later: ; $(COMPILE) ${flags} ${sources} $(OPENSSL_LIBS)`, "later");
+  assert.ok(run("env", `LD_LIBRARY_PATH=${later}`, "ldd", built).includes(later));
+  assert.equal(run("env", `LD_LIBRARY_PATH=${later}`, built, "later"), "ok\n");
+});
+
+test("the loader refuses this library to a program of libholdfast.so.0, whose structures differ", () => {
+  // The linker needs only the names of that library's functions.
+  run(
+    "cc",
+    "-shared",
+    "-Wl,-soname,libholdfast.so.0",
+    join(build, "src/client/libholdfast.o"),
+    "-lssl",
+    "-lcrypto",
+    "-o",
+    "zero.so",
+  );
+  const { status, stderr } = spawnSync(buildReleased(0, "zero.so"), ["zero"], { env, encoding: "utf8" });
+  assert.match(stderr, /libholdfast\.so\.0: cannot open shared object file/);
+  assert.equal(status, 127);
 });
 
 function compileExample(name, ...libraries) {
