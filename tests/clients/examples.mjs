@@ -13,7 +13,7 @@ export const ctl = (...args) =>
   JSON.parse(execFileSync(HOLDFAST_TEST_CTL, ["--json", "--socket", HOLDFAST_TEST_SOCKET, ...args]));
 
 export async function until(condition) {
-  for (const end = Date.now() + 90000; !condition(); await sleep(100))
+  for (const end = Date.now() + 90000; !(await condition()); await sleep(100))
     assert.ok(Date.now() < end, `timed out: ${condition}`);
 }
 

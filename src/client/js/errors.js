@@ -92,6 +92,15 @@ function checkNoOthers(unknown, operation, durations) {
   check(names.length === 0, `unknown option of ${operation}: ${names.join(", ")}`);
 }
 
+/** Makes the reading of a duration without its unit an error, where it would silently give undefined. */
+function requireUnit(object, name) {
+  const get = () => check(false, `there is no property ${name}: use ${name}Secs, which is in seconds`);
+  return Object.defineProperty(object, name, { get });
+}
+
+requireUnit(Retry.prototype, "after");
+requireUnit(Snooze.prototype, "after");
+
 /** Returns the type of a thrown value. A subclass of Error that sets no name is identified by its class. */
 function typeOf(error) {
   if (!(error instanceof Error)) return typeof error;
@@ -115,5 +124,6 @@ module.exports = {
   checkPositive,
   describe,
   readRetryDelay,
+  requireUnit,
   typeOf,
 };

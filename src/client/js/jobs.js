@@ -1,7 +1,7 @@
 // The commands for pending jobs and schedules. In each function, `run` sends a command for one queue or topic.
 "use strict";
 const { randomUUID } = require("node:crypto");
-const { Code, check, checkNoOthers } = require("./errors.js");
+const { Code, check, checkNoOthers, requireUnit } = require("./errors.js");
 const { dateOf, encodeMessage, timeOf, wholeSeconds } = require("./message.js");
 
 const NO_SUCH_JOB = 226;
@@ -16,16 +16,9 @@ const expect = (values) => (error) => {
 function decodeJob({ id, state, ready_ms, outcome, finished_ms, attempts, duration_ms, consumer, last_error }) {
   if (state !== "finished") return { id, state, readyAt: dateOf(ready_ms) };
   const durationSecs = duration_ms && duration_ms / 1000;
-  return {
-    id,
-    state,
-    outcome,
-    finishedAt: dateOf(finished_ms),
-    attempts,
-    durationSecs,
-    consumer,
-    lastError: last_error,
-  };
+  const finishedAt = dateOf(finished_ms);
+  const job = { id, state, outcome, finishedAt, attempts, durationSecs, consumer, lastError: last_error };
+  return requireUnit(job, "duration");
 }
 
 function getJob(run, job) {

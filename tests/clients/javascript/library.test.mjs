@@ -107,7 +107,7 @@ test("a duration without its unit is an unknown option, and the error has the ri
     timeout: (options) => queue.consume(() => {}, options),
     maxWait: (options) => queue.consumeBatch(() => {}, options),
     after: async (options) => new Retry("busy", options),
-    afterMs: async (options) => new Snooze("busy", options),
+    "after afterMs": async (options) => new Snooze("busy", options),
   };
   for (const [names, call] of Object.entries(calls)) {
     for (const name of names.split(" ")) {
@@ -115,6 +115,23 @@ test("a duration without its unit is an unknown option, and the error has the ri
       await assert.rejects(call({ [name]: 60000 }), { code: Code.INVALID, message });
     }
   }
+});
+
+test("a handler that uses a duration without its unit keeps its job, and the error has the right name", async (t) => {
+  const logged = [];
+  const logger = { info() {}, warn() {}, error: (...words) => logged.push(words.join(" ")) };
+  const queue = await (await open(t, { logger })).declareQueue("js-units");
+  await queue.publish("a", { jobId: "a" });
+  await queue.consume((message) => {
+    if (message.deliveries === 1) throw new Snooze("busy", { after: 30 });
+  });
+  await until(async () => (await queue.getJob("a")).state === "finished");
+  assert.match(logged.join(), /unknown option of Snooze: after \(use afterSecs/);
+  const job = await queue.getJob("a");
+  assert.equal(job.outcome, "acked");
+  assert.throws(() => job.duration, { code: Code.INVALID, message: /use durationSecs/ });
+  for (const Verdict of [Retry, Snooze])
+    assert.throws(() => new Verdict("busy", { afterSecs: 1 }).after, { code: Code.INVALID, message: /use afterSecs/ });
 });
 
 test("the signal of publishMany also ends its wait for other pending messages", async (t) => {
