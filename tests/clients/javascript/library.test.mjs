@@ -33,7 +33,7 @@ testExamples("js", {
   loggedFailure: /Error: the mail service closed the connection\n\s+at sendEmail/,
 });
 
-test("a TLS session is offered only until its certificate expires", () => {
+test("a TLS session is offered only to its host, and only until its certificate expires", () => {
   for (const [year, expected] of [
     [2999, "ticket"],
     [2001, undefined],
@@ -43,7 +43,8 @@ test("a TLS session is offered only until its certificate expires", () => {
     const certificate = { subjectaltname: "DNS:*.example.net", valid_to: `Jan  1 00:00:00 ${year} GMT` };
     options.checkServerIdentity("a.example.net", certificate);
     save({ getSession: () => "ticket" });
-    for (const host of ["a", "b"]) assert.equal(tls.prepare(`wss://${host}.example.net`).options.session, expected);
+    assert.equal(tls.prepare("wss://a.example.net").options.session, expected);
+    assert.equal(tls.prepare("wss://b.example.net").options.session, undefined);
   }
 });
 
