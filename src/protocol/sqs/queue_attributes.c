@@ -76,7 +76,7 @@ static const struct attribute table[] = {
     {METADATA_POLICY, SHAPE_TEXT, STORED, .check_cb = access_policy_check},
     {KMS_KEY, SHAPE_TEXT, STORED, .check_cb = check_kms_key},
     {KMS_REUSE, SHAPE_NUMBER, STORED, 60, .max = 86400, .usual = "300"},
-    {MANAGED_SSE, SHAPE_BOOL, STORED, BOOLEAN, .usual = "true"},
+    {MANAGED_SSE, SHAPE_BOOL, STORED, BOOLEAN, .usual = "false"},
     {"QueueArn", .shape = SHAPE_REPORTED},
     {"ApproximateNumberOfMessages", .shape = SHAPE_REPORTED},
     {"ApproximateNumberOfMessagesNotVisible", .shape = SHAPE_REPORTED},
@@ -231,8 +231,10 @@ set_scalar(const struct attribute *to, struct slice text, struct api_request *ap
         text = slice_from_text(to->words[value]);
     while (text.data[0] == '0' || text.data[0] == '+') /* The number is above 0. */
         text = slice_after(text, 1);
-    add_change(api_request, slice_equal_text(text, to->usual) ? METADATA_RESET : METADATA_SET,
-               to->name, text);
+    /* Amazon SQS turns encryption on by default, so its clients expect that a CreateQueue with
+     * either value matches a queue for which nobody has chosen one. */
+    bool matches_absent = slice_equal_text(text, to->usual) || strcmp(to->name, MANAGED_SSE) == 0;
+    add_change(api_request, matches_absent ? METADATA_RESET : METADATA_SET, to->name, text);
     return error;
 }
 

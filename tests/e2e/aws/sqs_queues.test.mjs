@@ -130,7 +130,6 @@ test("a repeated CreateQueue names the attribute that differs", async () => {
   for (const [name, value] of Object.entries({
     DelaySeconds: "1",
     KmsMasterKeyId: "k",
-    SqsManagedSseEnabled: "false",
     RedrivePolicy,
   }))
     await fails(
@@ -138,6 +137,22 @@ test("a repeated CreateQueue names the attribute that differs", async () => {
       { QueueName: "repeated", Attributes: { [name]: value } },
       new RegExp(`QueueNameExists.*attribute ${name}"`),
     );
+});
+
+test("SqsManagedSseEnabled is false until a client sets it, and only a chosen value makes CreateQueue fail", async () => {
+  const request = (SqsManagedSseEnabled) => ({ QueueName: "clear", Attributes: { SqsManagedSseEnabled } });
+  await ok("CreateQueue", { QueueName: "clear" });
+  for (const value of ["false", "true"]) await ok("CreateQueue", request(value));
+  assert.equal((await attributes("clear", "All")).SqsManagedSseEnabled, "false");
+  for (const [value, other] of [
+    ["true", "false"],
+    ["false", "true"],
+  ]) {
+    await set("clear", { SqsManagedSseEnabled: value });
+    assert.equal((await attributes("clear", "All")).SqsManagedSseEnabled, value);
+    await ok("CreateQueue", request(value));
+    await fails("CreateQueue", request(other), /QueueNameExists.*attribute SqsManagedSseEnabled"/);
+  }
 });
 
 test("one kind of encryption replaces the other, and queue show says that neither has an effect", async () => {

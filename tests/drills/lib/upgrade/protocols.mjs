@@ -89,7 +89,7 @@ async function sqsOperations(context) {
   const queue = await sqs("CreateQueue", { QueueName: "sqs", Attributes: { RedrivePolicy }, tags: { a: "b" } });
   assert.deepEqual(await sqs("GetQueueUrl", { QueueName: "sqs" }), queue);
   await sqs("CreateQueue", { QueueName: "sqs", Attributes: { DelaySeconds: "9" } }, 400);
-  await sqs("CreateQueue", { QueueName: "sqs", Attributes: { SqsManagedSseEnabled: "false" } }, 400);
+  await sqs("CreateQueue", { QueueName: "sqs", Attributes: { KmsMasterKeyId: "alias/other" } }, 400);
   await sqs("SetQueueAttributes", { ...queue, Attributes: { VisibilityTimeout: "77" } });
   const { Attributes } = await sqs("GetQueueAttributes", { ...queue, AttributeNames: ["All"] });
   assert.equal(Attributes.VisibilityTimeout, "77");

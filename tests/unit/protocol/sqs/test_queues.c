@@ -25,7 +25,7 @@ START_TEST(a_new_queue_has_the_services_defaults)
         rig_json(&r, "GetQueueAttributes", "{\"QueueUrl\":\"jobs\",\"AttributeNames\":[\"All\"]}"),
         "200 {\"Attributes\":{\"VisibilityTimeout\":\"30\",\"DelaySeconds\":\"0\","
         "\"MessageRetentionPeriod\":\"345600\",\"ReceiveMessageWaitTimeSeconds\":\"0\","
-        "\"MaximumMessageSize\":\"1048576\",\"SqsManagedSseEnabled\":\"true\","
+        "\"MaximumMessageSize\":\"1048576\",\"SqsManagedSseEnabled\":\"false\","
         "\"QueueArn\":\"arn:aws:sqs:us-east-1:000000000000:jobs\","
         "\"ApproximateNumberOfMessages\":\"0\","
         "\"ApproximateNumberOfMessagesNotVisible\":\"0\","
