@@ -364,6 +364,8 @@ struct admin_fields {
     uint32_t examined;
     struct uuid cursor;
     struct publish_fields publish;
+    /* The start of the name for which the parser has refused an addmsg, or empty. It is not encoded. */
+    char unknown_field[32];
     struct record_settings_set settings;
     /* The filters for REDRIVE, PURGE and listings. The field `count` above limits the
      * number of messages. */

@@ -57,6 +57,8 @@ bool field_id(struct request_parser *p, const struct json_member *m, struct uuid
  * FAILURE_CONTEXT to *code. */
 struct slice field_context(const struct json_member *m, uint16_t *code);
 
+/* Returns true if a publish can have a field with this name. */
+bool publish_has_field(struct slice name);
 /* Reads the publish fields in p->object and adds any failure to *code. out->body is
  * allocated only if *code is 0 afterwards. Returns false if out of memory. */
 bool publish_read(struct request_parser *p,

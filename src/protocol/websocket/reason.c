@@ -70,6 +70,12 @@ reason_put(const struct request *request, struct bytes *out)
         if (reply->number != 0)
             bytes_put_text(out, "Invalid command (cmd). A connection to a queue accepts no "
                                 "two-word commands. Use holdfastctl or the admin port.");
+        else if (is_command(request, ADMIN_ADDMSG))
+            bytes_printf(
+                out,
+                "Invalid command. The field '%s' is unknown. The options of addmsg include "
+                "publisherkey, dedupid, jobid, delay, deliverat and ttl.",
+                request->admin->unknown_field);
         break;
     case FAILURE_NO_DATA:
         bytes_put_text(out, "Invalid date, don't have data before ");

@@ -37,10 +37,7 @@ struct members {
     const struct json_member *ack;
 };
 
-#define MEMBER(text, field)                                                                        \
-    {                                                                                              \
-        text, LITERAL_SIZE(text), offsetof(struct members, field)                                  \
-    }
+#define MEMBER(text, field) {text, LITERAL_SIZE(text), offsetof(struct members, field)}
 
 /* The lookup is linear, so frequent members come first. */
 static const struct {
@@ -82,6 +79,15 @@ find_members(const struct json_object *o)
         }
     }
     return found;
+}
+
+bool
+publish_has_field(struct slice name)
+{
+    for (size_t k = 0; k < sizeof member_names / sizeof member_names[0]; k++)
+        if (slice_equal_text(name, member_names[k].name))
+            return true;
+    return false;
 }
 
 static bool

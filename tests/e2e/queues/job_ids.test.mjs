@@ -195,3 +195,27 @@ test("paged-out jobs survive a leader change and a restore, and a retried replac
     ["replaced", "created", "40"],
   );
 });
+
+test("addmsg with extended names an unknown field and stores nothing, and without it ignores the field", async () => {
+  await t.json("queue create spelled");
+  const admin = await t.client("spelled", "admin");
+  const request = { cmd: "addmsg", extended: true, body: "x", context: 1 };
+  for (const field of ["key", "dedupId", "delaySecs", "deliverAt", "é".repeat(15)]) {
+    const named = new RegExp(`The field '${field}' is unknown`);
+    assert.match((await admin.ask({ ...request, [field]: 60 })).reason, named);
+    const { status, json } = await api.ask("admin/request", { queue: "spelled", request: { ...request, [field]: 60 } });
+    assert.match(JSON.stringify(json), named);
+    assert.equal(status, 400);
+  }
+  assert.equal((await admin.ask({ ...request, ["é".repeat(99)]: 1 })).code, 400);
+  assert.equal((await t.show("spelled")).messages, 0);
+  for (const more of [
+    { publisherkey: "k", dedupid: "d", delay: 60 },
+    { extended: false, delaySecs: 60 },
+    { extended: undefined, key: "k" },
+  ])
+    assert.equal((await admin.ask({ ...request, ...more })).status, "Success.");
+  const { messages, delayed } = await t.show("spelled");
+  assert.deepEqual([messages, delayed], [3, 1]);
+  await admin.drop();
+});
