@@ -398,6 +398,25 @@ test("an import creates its bindings before a policy dead-letters the messages o
   for (const name of ["failed", "audit", "work"]) assert.equal((await ch.purgeQueue(name)).messageCount, 1, name);
 });
 
+test("an import makes a queue or exchange durable unless the file or an existing object says otherwise", async () => {
+  const ch = await channel("shop");
+  await ch.assertQueue("existing", { durable: false });
+  const entry = (name, more) => ({ vhost: "shop", name, arguments: [], ...more });
+  apply({
+    vhosts: [{ name: "strict", metadata: { default_queue_type: "quorum" } }],
+    queues: [entry("orders"), entry("brief", { durable: false }), entry("existing"), { vhost: "strict", name: "paid" }],
+    exchanges: [entry("events", { type: "fanout" })],
+    bindings: [{ vhost: "shop", source: "events", destination: "orders", routing_key: "", arguments: [] }],
+  });
+  await ch.assertExchange("events", "fanout", { durable: true });
+  await publish(ch, "events", "", "order");
+  assert.equal((await ch.assertQueue("orders", { durable: true })).messageCount, 1);
+  for (const name of ["brief", "existing"]) await ch.assertQueue(name, { durable: false });
+  assert.equal(ctl("queue", "show", "strict~paid").settings["max-priority"], "quorum");
+  refused({ queues: [entry("listed", { arguments: ["x"] })] }, /"arguments" must be an object/);
+  await ch.purgeQueue("orders");
+});
+
 test("a file with only policies and users is one from RabbitMQ, and an invalid policy is a skip", async () => {
   const policies = [
     { name: "p", pattern: "", definition: { "max-length": 1 } },

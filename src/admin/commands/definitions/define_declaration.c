@@ -105,8 +105,20 @@ check_argument(struct item *item, struct argument_error error)
 struct reading {
     struct slice host;
     struct slice name;
+    const struct queue *old; /* NULL if the object is new. */
     struct api_request *request;
 };
+
+/* If a file from RabbitMQ does not say, a new object is durable, and an existing one stays as it is. */
+static bool
+read_durable(struct item *item, const struct reading *in, bool *ret_flag)
+{
+    if (!item->is_foreign || item_at(item, "declaration", METADATA_DURABLE)->type != JSON_NULL)
+        return read_flag(item, METADATA_DURABLE, ret_flag);
+    *ret_flag = in->old == NULL || !declared_exists(in->old) ||
+                metadata_has(metadata_slice(in->old->metadata), METADATA_DURABLE);
+    return true;
+}
 
 static bool
 read_queue(struct item *item, const struct reading *in)
@@ -134,7 +146,7 @@ read_queue(struct item *item, const struct reading *in)
         else if (!ignore_argument(item, m->key))
             return false;
     }
-    if (!read_flag(item, METADATA_DURABLE, &d.is_durable) ||
+    if (!read_durable(item, in, &d.is_durable) ||
         !read_flag(item, METADATA_AUTO_DELETE, &d.is_auto_delete))
         return false;
     if (item->is_foreign && !has_type && d.is_durable && !d.is_auto_delete &&
@@ -161,7 +173,7 @@ read_exchange(struct item *item, const struct reading *in)
         else if (!ignore_argument(item, m->key))
             return false;
     }
-    if (!read_flag(item, METADATA_DURABLE, &d.is_durable) ||
+    if (!read_durable(item, in, &d.is_durable) ||
         !read_flag(item, METADATA_AUTO_DELETE, &d.is_auto_delete) ||
         !read_flag(item, METADATA_INTERNAL, &d.is_internal))
         return false;
@@ -349,7 +361,7 @@ item_read_declaration(struct item *item,
         return item_fail(item, EXIT_USAGE, "\"name\" must have 1 to 255 bytes of UTF-8");
     if (arguments != JSON_OBJECT && arguments != JSON_NULL)
         return item_fail(item, EXIT_USAGE, "\"arguments\" must be an object");
-    struct reading in = {host, name, NULL};
+    struct reading in = {host, name, old, NULL};
     bool is_done = read_request(item, stored, &in);
     if (is_done && old == NULL)
         is_done = prepare(item, stored, in.request, ret_map);

@@ -76,7 +76,7 @@ static const char *
 default_type_of(const struct definitions *file, const struct json_node *entry)
 {
     const struct json_node *hosts = json_tree_get(&file->root, "vhosts");
-    if (json_tree_has(entry, "type") || json_tree_get(entry, "durable")->type != JSON_TRUE ||
+    if (json_tree_has(entry, "type") || json_tree_get(entry, "durable")->type == JSON_FALSE ||
         json_tree_get(entry, "auto_delete")->type == JSON_TRUE)
         return NULL;
     for (uint32_t i = 0; i < hosts->count; i++)
@@ -155,6 +155,17 @@ with_host(const struct json_node *root, struct json_node entry, char *key, struc
     return entry;
 }
 
+/* Copies the members of an entry. RabbitMQ also accepts an empty array for no arguments. */
+static void
+put_members(struct json_writer *w, const struct json_node *entry)
+{
+    for (uint32_t i = 0; entry->type == JSON_OBJECT && i < entry->count; i++) {
+        const struct json_node *m = &entry->children[i];
+        if (strcmp(m->key, "arguments") != 0 || m->type != JSON_ARRAY || m->count > 0)
+            json_put_tree(w, m->key, m);
+    }
+}
+
 static void
 put_declaration(const struct definitions *file,
                 struct json_writer *w,
@@ -162,8 +173,7 @@ put_declaration(const struct definitions *file,
                 bool is_queue)
 {
     json_object_begin(w, "declaration");
-    for (uint32_t i = 0; entry->type == JSON_OBJECT && i < entry->count; i++)
-        json_put_tree(w, entry->children[i].key, &entry->children[i]);
+    put_members(w, entry);
     if (is_queue && default_type_of(file, entry) != NULL)
         json_put_string(w, "type", default_type_of(file, entry));
     json_object_end(w);
@@ -189,7 +199,9 @@ put_section(struct definitions *file,
             definitions_skip(file, SKIP_AFFECTS_MESSAGES, l->kind, entry,
                              "its name or its vhost is not valid");
         } else if (is_list) {
-            json_put_tree(w, NULL, entry);
+            json_object_begin(w, NULL);
+            put_members(w, entry);
+            json_object_end(w);
         } else {
             json_object_begin(w, name_plain_text(stored));
             put_declaration(file, w, entry, is_queue);
