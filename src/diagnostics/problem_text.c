@@ -374,9 +374,10 @@ explain_wait(uint64_t wait, uint64_t peer, struct bytes *out)
         bytes_put_text(out, "The cluster exists, but the voters that still have data are "
                             "not a quorum, so confirmed messages may be lost.");
         return "If a waiting node's data volume is not mounted, mount it and restart that node. "
-               "Otherwise stop the nodes that have data, and use 'holdfastctl cluster recover' as "
-               "described under RECOVERING FROM QUORUM LOSS in holdfast-cluster(7). Then run "
-               "'holdfastctl cluster add' for each waiting node.";
+               "Otherwise stop the nodes that have data, and use 'holdfastctl cluster recover "
+               "--config /etc/holdfast/holdfast.conf' as described under RECOVERING FROM QUORUM "
+               "LOSS in holdfast-cluster(7). Then run 'holdfastctl cluster add ID HOST:PORT' "
+               "for each waiting node.";
     case NODE_WAIT_MISSING:
         bytes_put_text(out, "No member has data, but the node has been part of a cluster, because "
                             "its one-time-admin-key-file is gone.");
@@ -630,10 +631,11 @@ key_expiry(struct problem_text *s, const struct problem_subject *of)
         bytes_printf(&s->text, " In total, %u keys have just expired or will soon.", count);
     bytes_put_text(&s->cause,
                    "The clients of an expired key are rejected, and its schedules stop.");
-    bytes_put_text(
-        &s->next,
-        "See 'holdfastctl key list'. Extend a key with 'holdfastctl key set KEY --expires 90d', "
-        "or delete it.");
+    const struct slice id = key != NULL ? key->id : slice_from_text("KEY");
+    bytes_printf(&s->next,
+                 "See 'holdfastctl key list'. Extend the key with 'holdfastctl key set %.*s "
+                 "--expires 90d', or delete it.",
+                 (int)id.size, (const char *)id.data);
 }
 
 static void

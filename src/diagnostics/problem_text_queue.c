@@ -19,6 +19,7 @@
 #include "diagnostics/reasons.h"
 #include "queue/fence.h"
 #include "queue/message/drops.h"
+#include "queue/message/waiting.h"
 #include "queue/policy.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
@@ -163,6 +164,20 @@ explain_stall(struct problem_text *s, const struct problem_subject *of)
     return true;
 }
 
+/* Returns the queue whose dlq commands reach the next message of this dead-letter queue. Returns NULL
+ * if there is none, or if the caller may not read the message. */
+static const struct queue *
+dead_letter_source(const struct problem_subject *of)
+{
+    const struct queue *q = queue_of(of);
+    if (q != NULL && of->queue->is_subscription_dlq)
+        return queue_of_dlq(of->state, q);
+    const struct message *m = of->readable != NULL ? waiting_first(of->readable) : NULL;
+    const struct queue *source =
+        m != NULL ? state_queue(of->state, m->delivery.source_queue) : NULL;
+    return source != NULL && queue_dead_target(of->state, source) == q ? source : NULL;
+}
+
 /* Explains a queue that contains more dead letters than other messages. */
 static void
 explain_dead(struct problem_text *s, const struct problem_subject *of)
@@ -177,15 +192,22 @@ explain_dead(struct problem_text *s, const struct problem_subject *of)
         return;
     }
     bytes_put_text(&s->cause, "The queue contains the dead letters of another queue.");
-    advise(s, of,
-           f->is_subscription_dlq
-               ? "Run 'holdfastctl dlq redrive --all' or 'holdfastctl dlq purge' with "
-                 "--queue and the name of the subscription."
-           : f->forwarded_ms != 0
-               ? "Return them with 'holdfastctl dlq redrive --queue NAME --all', or delete them "
-                 "with 'holdfastctl msg purge --queue NAME'."
-               : "Return them with 'holdfastctl msg move --queue NAME', or delete them "
-                 "with 'holdfastctl msg purge --queue NAME'.");
+    if (f->forwarded_ms != 0 && !f->is_subscription_dlq) {
+        advise(s, of,
+               "Return them with 'holdfastctl dlq redrive --queue NAME --all', or delete them "
+               "with 'holdfastctl msg purge --queue NAME'.");
+        return;
+    }
+    const struct queue *source = dead_letter_source(of);
+    const char *name = source != NULL ? source->name : "SOURCE";
+    bytes_printf(&s->next,
+                 "Return those of the queue %s with 'holdfastctl dlq redrive --queue %s --all', or "
+                 "delete them with 'holdfastctl dlq purge --queue %s'.",
+                 name, name, name);
+    if (source == NULL)
+        advise(s, of,
+               " If that queue was deleted or has another dead-letter-queue, move all messages "
+               "with 'holdfastctl msg move --queue NAME --to QUEUE'.");
 }
 
 /* Explains what fills the queue, such as dead letters, retrying messages or
@@ -201,7 +223,8 @@ explain_contents(struct problem_text *s, const struct problem_subject *of)
     if (f->memory_percent > f->messages_percent && f->dedup_ids > 10 * max) {
         bytes_printf(&s->cause, "Most of the memory is used by %s.",
                      phrase_counted(f->dedup_ids, "deduplication id").text);
-        advise(s, of, "Lower dedup-window-secs with 'holdfastctl queue set NAME'.");
+        advise(s, of,
+               "Shorten their window with 'holdfastctl queue set NAME dedup-window-secs=SECONDS'.");
     } else if (max > 0 && (max == dead || f->has_foreign_dead_letter)) {
         explain_dead(s, of);
     } else if (max > 0 && max == f->retrying) {
@@ -580,6 +603,19 @@ blocked_delays(struct problem_text *s, const struct problem_subject *of)
            "messages that wait for it.");
 }
 
+/* The dlq commands reach only the dead letters of the queue that they name, even if other queues share
+ * its dead-letter queue. */
+static void
+advise_redrive(struct problem_text *s, const struct problem_subject *of, uint64_t count)
+{
+    advise(s, of,
+           count == 1 ? "See 'holdfastctl dlq list --queue NAME'"
+                      : "See 'holdfastctl dlq groups --queue NAME'");
+    advise(s, of, " and fix the cause. Then run 'holdfastctl dlq redrive --queue NAME --all'.");
+    if (count > 1)
+        bytes_put_text(&s->next, " To try a few first, use --count 10 instead of --all.");
+}
+
 static void
 dead_letters(struct problem_text *s, const struct problem_subject *of)
 {
@@ -592,22 +628,16 @@ dead_letters(struct problem_text *s, const struct problem_subject *of)
                      phrase_counted(of->queue->waiting, "message").text);
         bytes_put_text(&s->cause,
                        "They have failed in other queues, and wait here for an operator.");
-        advise(s, of,
-               "See 'holdfastctl dlq groups --queue NAME' and fix the cause. Then try "
-               "'holdfastctl dlq redrive --queue NAME --count 10' before you redrive the rest.");
+        advise_redrive(s, of, of->queue->waiting);
         return;
     }
     if (of->queue->dead == 0) {
         bool is_one = of->queue->dead_elsewhere == 1;
-        const char *pronoun = is_one ? "it" : "them";
         bytes_printf(&s->text, "%s dead-lettered within the last hour.",
                      is_one ? "A message was" : "Messages were");
         bytes_printf(&s->cause, "%s moved to the queue named by the dead-letter-queue setting.",
                      is_one ? "It was" : "They were");
-        bytes_printf(&s->next,
-                     "Inspect %s in that queue, fix the cause, and return %s with "
-                     "'holdfastctl msg move'.",
-                     pronoun, pronoun);
+        advise_redrive(s, of, of->queue->dead_elsewhere);
         return;
     }
     bytes_put_text(&s->text, phrase_counted(of->queue->dead, "dead letter").text);
@@ -622,14 +652,7 @@ dead_letters(struct problem_text *s, const struct problem_subject *of)
                                     "new messages until they are redriven or purged."
                                   : "Dead letters are retained, and do not block other messages "
                                     "until they fill the queue.");
-    advise(s, of,
-           of->queue->dead == 1
-               ? "See 'holdfastctl dlq list --queue NAME' and fix the cause. Then run "
-                 "'holdfastctl dlq redrive --queue NAME --all'."
-               : "See 'holdfastctl dlq groups --queue NAME' and fix the cause. Then try "
-                 "'holdfastctl dlq redrive --queue NAME --count 10' before you redrive "
-                 "the "
-                 "rest.");
+    advise_redrive(s, of, of->queue->dead);
 }
 
 static void
@@ -727,7 +750,7 @@ unresponsive(struct problem_text *s, const struct problem_subject *of)
                               "new messages until it answers.");
     advise(s, of,
            "Find it with 'holdfastctl consumer list --queue NAME'. To requeue its messages now, "
-           "run 'holdfastctl consumer end --queue NAME ID'.");
+           "run 'holdfastctl consumer end NUMBER --queue NAME'.");
 }
 
 static const char *
@@ -771,11 +794,11 @@ stuck_consumer(struct problem_text *s, const struct problem_subject *of)
     bytes_printf(&s->text, " has had a message in flight for %s.",
                  phrase_duration(of->queue->slowest_age_ms).text);
     bytes_put_text(&s->cause, "The consumer has neither acknowledged nor returned the message.");
-    advise(s, of,
-           "If the consumer is stuck, requeue its messages with 'holdfastctl consumer "
-           "end --queue NAME ");
-    bytes_printf(&s->next, "%" PRIu64 "'. The setting ack-timeout-secs does that automatically.",
-                 of->queue->slowest_session);
+    bytes_printf(
+        &s->next,
+        "If the consumer is stuck, requeue its messages with 'holdfastctl consumer end %" PRIu64,
+        of->queue->slowest_session);
+    advise(s, of, " --queue NAME'. The setting ack-timeout-secs does that automatically.");
 }
 
 static void
@@ -822,8 +845,13 @@ schedule_failing(struct problem_text *s, const struct problem_subject *of)
         bytes_put_text(&s->cause, schedules_failure_text(x->fields.progress.failure));
     }
     advise(s, of,
-           "See 'holdfastctl schedule list NAME'. The schedule continues when the cause is fixed. "
-           "'schedule resume' takes it over from a revoked key.");
+           "See 'holdfastctl schedule list NAME'. The schedule continues when the cause is fixed.");
+    if (x != NULL)
+        bytes_printf(
+            &s->next,
+            " 'holdfastctl schedule resume %.*s --%s %s' takes it over from a revoked key.",
+            (int)x->fields.name.size, (const char *)x->fields.name.data,
+            is_about_topic(of) ? "topic" : "queue", name_plain_text(of->name));
 }
 
 static const struct {
@@ -878,9 +906,14 @@ blame_policy(struct problem_text *s, const struct queue *q, struct slice name)
     bytes_printf(&s->cause, " The rule came from the %spolicy '", is_operator ? "operator " : "");
     printable_put_inline(&s->cause, name);
     bytes_put_text(&s->cause, is_user || is_operator ? "'." : "', which no longer exists.");
-    bytes_put_text(&s->next, is_user || is_operator
-                                 ? "Correct the policy with 'holdfastctl policy set'"
-                                 : "Check the settings");
+    if (!is_user && !is_operator) {
+        bytes_printf(&s->next, "Check the settings in 'holdfastctl queue show %s'", q->name);
+        return;
+    }
+    bytes_put_text(&s->next, "Correct the policy with 'holdfastctl policy set POLICY PATTERN JSON");
+    if (host.size > 0)
+        bytes_printf(&s->next, " --vhost %.*s", (int)host.size, (const char *)host.data);
+    bytes_put_text(&s->next, is_operator ? " --operator'" : "'");
 }
 
 /* Names the command that changes the first of the rules, unless the fault is in the route. */
@@ -889,9 +922,14 @@ blame_setting(struct problem_text *s, const struct queue *q, unsigned rules)
 {
     enum drop_rule rule = (enum drop_rule)__builtin_ctz(rules);
     bytes_put_text(&s->next, "Correct the setting");
-    if ((rules >> DROP_DEAD_ROUTE & 1) || queue_of_dlq(q->state, q) != NULL)
+    if (rules >> DROP_DEAD_ROUTE & 1)
         return;
     enum setting_id id = DROP_TEXTS[rule].setting;
+    const struct queue *owner = queue_of_dlq(q->state, q);
+    if (owner != NULL && rule == DROP_RETENTION) {
+        q = owner;
+        id = SETTING_DLQ_RETENTION_SECS;
+    }
     if (id == SETTING_MAX_LENGTH && q->settings[id] == SETTING_NO_LIMIT)
         id = SETTING_MAX_LENGTH_BYTES;
     bytes_printf(&s->next, " with 'holdfastctl queue set %s %s=N'", q->name,

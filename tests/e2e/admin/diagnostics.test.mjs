@@ -183,6 +183,23 @@ test("messages are searched by state and text, in pages, without being consumed"
   await consumer.ask({ logout: true });
 });
 
+test("the advice for a shared dead-letter queue returns the messages of only one source", async () => {
+  const sources = ["letters", "payments"];
+  await t.json("queue create common max-messages=2");
+  for (const name of sources) {
+    await t.json(`queue create ${name} dead-letter-queue=common`);
+    await t.publish(name, numbered(1));
+    await reject(name, ["broken"]);
+  }
+  const advised = async (kind, name) =>
+    /'holdfastctl ((?:dlq redrive|msg move)[^']*)'/.exec((await until(() => problem(kind, name))).next)[1];
+  assert.equal(await advised("nearly-full", "common"), "dlq redrive --queue letters --all");
+  await t.json(await advised("dead-letters", "payments"));
+  const counts = await Promise.all([...sources, "common"].map(async (name) => (await t.show(name)).messages));
+  assert.deepEqual(counts, [0, 1, 1]);
+  for (const name of [...sources, "common"]) await t.json(`queue delete ${name} --yes`);
+});
+
 test("a topic shows its hourly counts and subscriptions, and a paused subscription and a failed task are problems", async () => {
   const topic = await t.pair("app");
   await t.json(`subscription create cms --topic ${topic}`);

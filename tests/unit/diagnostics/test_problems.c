@@ -135,14 +135,14 @@ static const struct {
     {{.waiting = 1, .dead = 8}, "'holdfastctl dlq purge --queue jobs'"},
     {{.waiting = 9, .dead = 99, .is_subscription = true, .polls = 1}, "Add consumers."},
     {{.dead = 99, .is_subscription = true, .is_stopped_by_dead = true}, "dlq purge --queue jobs"},
-    {{.waiting = 9, .has_foreign_dead_letter = true}, "'holdfastctl msg move --queue jobs'"},
+    {{.waiting = 9, .has_foreign_dead_letter = true}, "dlq redrive --queue SOURCE --all'"},
     {{.waiting = 1, .retrying = 8}, "--state retrying"},
     {{.waiting = 1, .delayed = 8}, "Use shorter delays"},
     {{.waiting = 1, .in_flight = 8}, "'holdfastctl consumer list --queue jobs'"},
     {{.waiting = 9, .is_delivery_paused = true}, "'holdfastctl queue resume jobs'"},
     {{.waiting = 9, .outage_ms = NOW}, "Fix the consumers."},
     {{.waiting = 9, .retrying = 1, .has_key_limit = true}, "dlq move ID --queue jobs"},
-    {{.waiting = 1, .dedup_ids = 99, .memory_percent = 99}, "dedup-window-secs"},
+    {{.waiting = 1, .dedup_ids = 99, .memory_percent = 99}, "set jobs dedup-window-secs=SECONDS'"},
 };
 
 START_TEST(the_advice_for_a_full_queue_depends_on_its_contents)
@@ -335,17 +335,16 @@ END_TEST
 
 START_TEST(the_failed_logins_of_all_nodes_count_together)
 {
-    const struct cluster_sample c = {
-        .is_serving = true,
-        .has_disk_space = true,
-        .node_count = 3,
-        .nodes = {
-            {.id = 1},
-            {.id = 2,
-             .health = {[HEALTH_FAILED_LOGINS] = _i > 0, [HEALTH_FAILED_LOGIN_AGE_MS] = 9000}},
-            {.id = 3,
-             .health = {
-                 [HEALTH_FAILED_LOGINS] = _i > 1 ? 2 : 0, [HEALTH_FAILED_LOGIN_AGE_MS] = 4000}}}};
+    const struct cluster_sample c = {.is_serving = true,
+                                     .has_disk_space = true,
+                                     .node_count = 3,
+                                     .nodes = {{.id = 1},
+                                               {.id = 2,
+                                                .health = {[HEALTH_FAILED_LOGINS] = _i > 0,
+                                                           [HEALTH_FAILED_LOGIN_AGE_MS] = 9000}},
+                                               {.id = 3,
+                                                .health = {[HEALTH_FAILED_LOGINS] = _i > 1 ? 2 : 0,
+                                                           [HEALTH_FAILED_LOGIN_AGE_MS] = 4000}}}};
     struct problems p = {0};
     problems_check_cluster(&p, &c, NOW);
     const char *const expected[] = {

@@ -117,8 +117,8 @@ word_expired(struct wording *w, uint64_t count)
         return;
     }
     bytes_put_text(&w->text, "Their time ran out before the queue delivered them.\n");
-    advise(w, "Check the consumers, and the retention and time to live in 'holdfastctl queue show "
-              "NAME'.");
+    advise(w, "Check the consumers, and the retention and time to live in 'holdfastctl queue "
+              "explain NAME'.");
 }
 
 static void
