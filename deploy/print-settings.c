@@ -55,7 +55,9 @@ print_values(enum setting_id id)
         else
             max = value - 1;
     }
-    printf("%s\", ", info->max_is_unlimited || info->is_rate ? SETTING_UNLIMITED : "");
+    printf("%s\", ", info->max_is_unlimited || info->zero_is_unlimited || info->is_rate
+                         ? SETTING_UNLIMITED
+                         : "");
     if (info->is_rate) {
         printf("\"values\": \"1 to %d in 1s to %s\", ", RATE_COUNT_MAX,
                quantity_format(RATE_PERIOD_MAX_SECS, UNIT_SECS).text);

@@ -2,7 +2,17 @@
 // others, those for protocols that the queue does not use are omitted, unless the user asks for them too.
 import { runCommand } from "./api.js";
 import { h } from "./dom.js";
-import { button, confirmAction, field, form, localButton, section, selectField } from "./parts.js";
+import {
+  button,
+  buttonRow,
+  closeButton,
+  confirmAction,
+  field,
+  form,
+  localButton,
+  section,
+  selectField,
+} from "./parts.js";
 import { closeDialog, draw, openDialog, showToast } from "./screen.js";
 
 /** Recognises the sentences of an explanation that concern a protocol. "AMQP" alone stands for both versions. */
@@ -47,9 +57,20 @@ export function openSettingDialog(queue, setting) {
   const { name } = setting;
   async function save({ value = "" }) {
     const request = { name: queue, settings: { [name]: value } };
+    /** Saves the value, and returns the text of the toast. A note needs a dialog instead, which stays until it is read. */
     async function work() {
-      await runCommand("queue/set", request);
-      return `${name} is now ${value || "none"}. It was ${shown(setting)}.`;
+      const { note } = await runCommand("queue/set", request);
+      const outcome = `${name} is now ${value || "none"}. It was ${shown(setting)}.`;
+      if (!note) return outcome;
+      openDialog({
+        title: `Changed ${name} of ${queue}`,
+        view: () => [
+          h("p", outcome),
+          note.split("\n").map((line) => h("p", h("b", "Note: "), `${line}.`)),
+          buttonRow(closeButton("Close", { autofocus: true })),
+        ],
+      });
+      return null;
     }
     const { warning } = await runCommand("queue/set", { ...request, "dry-run": true });
     if (warning) {
@@ -58,6 +79,7 @@ export function openSettingDialog(queue, setting) {
       return;
     }
     const outcome = await work();
+    if (outcome === null) return;
     closeDialog();
     showToast(outcome);
   }

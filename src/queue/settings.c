@@ -144,6 +144,12 @@ setting_value_name(enum setting_id id, uint64_t value)
     return word == NULL ? slice_of(NULL, 0) : slice_from_text(word);
 }
 
+static bool
+accepts_unlimited(enum setting_id id)
+{
+    return table[id].max_is_unlimited || table[id].zero_is_unlimited;
+}
+
 enum status
 setting_parse(enum setting_id id, struct slice text, uint64_t *ret_value)
 {
@@ -155,9 +161,8 @@ setting_parse(enum setting_id id, struct slice text, uint64_t *ret_value)
         *ret_value = SETTING_AUTO;
         return ST_OK;
     }
-    if (setting_is_unlimited(id, table[id].max) &&
-        slice_equal(text, slice_from_text(SETTING_UNLIMITED))) {
-        value = table[id].max;
+    if (accepts_unlimited(id) && slice_equal_text(text, SETTING_UNLIMITED)) {
+        value = table[id].max_is_unlimited ? table[id].max : 0;
     } else if (id == SETTING_MAX_DELIVERIES && slice_equal(text, slice_from_text("auto"))) {
         value = MAX_DELIVERIES_AUTO;
     } else if (id == SETTING_MAX_PRIORITY && slice_equal(text, slice_from_text("quorum"))) {
@@ -202,9 +207,9 @@ setting_describe(enum setting_id id, char ret_text[SETTING_RANGE_BYTES])
         (void)snprintf(
             ret_text, SETTING_RANGE_BYTES, "not %s%s",
             quantity_describe(table[id].min, table[id].max, quantity_unit_of(table[id].name)).text,
-            setting_is_unlimited(id, table[id].max) ? " or '" SETTING_UNLIMITED "'"
-            : table[id].has_auto                    ? " or 'auto'"
-                                                    : "");
+            accepts_unlimited(id) ? " or '" SETTING_UNLIMITED "'"
+            : table[id].has_auto  ? " or 'auto'"
+                                  : "");
         return;
     }
     for (uint64_t i = 0; i <= table[id].max; i++) {

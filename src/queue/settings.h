@@ -134,7 +134,7 @@ enum setting_protocol {
     SETTING_PROTOCOLS
 };
 
-/* The subjects under which "queue show" and "queue explain" list the settings, in order. */
+/* The subjects under which "queue explain" lists the settings, in order. */
 enum setting_group {
     SETTING_GROUP_PUBLISHING,
     SETTING_GROUP_DELIVERY,
@@ -169,9 +169,10 @@ struct setting_info {
     /* True if holdfast.conf cannot change the default. A default from there also applies to topics,
      * subscriptions and dead-letter queues. */
     bool is_per_queue;
-    bool max_is_unlimited; /* True if max sets no limit, and is written as SETTING_UNLIMITED. */
-    bool has_auto;         /* True if SETTING_AUTO is valid. Use setting_effective() for it. */
-    bool is_rate;          /* True if the value is an encoded rate (base/text/rate.h). */
+    bool max_is_unlimited;  /* True if max sets no limit, and is written as SETTING_UNLIMITED. */
+    bool zero_is_unlimited; /* True if 0 sets no limit. SETTING_UNLIMITED is then parsed as 0. */
+    bool has_auto;          /* True if SETTING_AUTO is valid. Use setting_effective() for it. */
+    bool is_rate;           /* True if the value is an encoded rate (base/text/rate.h). */
     const char *words[SETTING_WORDS_MAX]; /* The names of enumerated values, indexed by value. */
     /* The explanation in the console, in "queue explain" and in docs/reference/settings.md, in
      * complete sentences. */

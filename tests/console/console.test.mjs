@@ -550,6 +550,19 @@ describe("the console", () => {
     await tab.examine("subscription-dlq");
   });
 
+  it("saves a setting that has no effect, and shows its note until it is closed", async () => {
+    const queue = newQueue("noted", "delivery-rate=1/s", "delivery-burst=5");
+    await tab.visit("queue/noted", "Settings");
+    await tab.click("Change delivery-rate, now 1/s");
+    await tab.fill({ Value: "unlimited" });
+    await tab.click("Save");
+    await tab.sees("Note: delivery-burst has no effect without a rate: set one, such as delivery-rate=10/s.");
+    assert.equal(queue.show().settings["delivery-rate"], "unlimited");
+    await tab.examineIfFull("setting-note");
+    await tab.answer("Close");
+    ctl("queue", "delete", "noted", "--yes");
+  });
+
   it("moves no row that has the focus, and keeps half-typed text through updates", ONLY_FULL, async () => {
     const [first, second] = [newQueue("steady-a"), newQueue("steady-b")];
     await first.publish(1);

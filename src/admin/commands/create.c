@@ -7,6 +7,7 @@
 #include "admin/commands/create.h"
 
 #include "admin/authz.h"
+#include "admin/commands/setting_notes.h"
 #include "admin/commands/settings.h"
 #include "admin/commands/subscription.h"
 #include "admin/commands/table.h"
@@ -42,11 +43,13 @@ struct creation {
 static void
 put_note(const struct creation *c, struct json_writer *w)
 {
-    const char *note = command_delay_note(c->spec.queue.settings);
-    if (note != NULL) {
-        json_put_string(w, "note", note);
-        bytes_printf(&c->command->text, "\n%s", note);
-    }
+    const struct noted_queue q = {
+        .name = c->stored_name, .kind = c->kind, .values = c->spec.queue.settings};
+    struct bytes *text = &c->command->text;
+    const size_t start = text->size + 1; /* The notes begin after a newline. */
+    setting_notes_put(text, &q, &c->settings);
+    if (text->size > start)
+        json_put_text(w, "note", slice_of(text->data + start, text->size - start));
 }
 
 static void

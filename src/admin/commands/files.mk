@@ -49,6 +49,7 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/queue_request.c \
 	src/admin/commands/schedule.c src/admin/commands/schedule.h \
 	src/admin/commands/session.c \
+	src/admin/commands/setting_notes.c src/admin/commands/setting_notes.h \
 	src/admin/commands/settings.c src/admin/commands/settings.h \
 	src/admin/commands/stats.c \
 	src/admin/commands/storage/store_status.c src/admin/commands/storage/store_status.h \

@@ -178,52 +178,42 @@ describe_purpose(struct command *command, struct slice name)
                                          : "when its last consumer leaves");
 }
 
-/* Appends a line with a setting's value. If *heading is not NULL, first appends it and sets it to
- * NULL, so that an empty group has no heading. */
+/* Appends a line with the value of a setting and its default. */
 static void
 describe_setting(struct command *command,
                  const struct queue *q,
                  enum setting_id id,
-                 uint64_t default_value,
-                 const char **heading)
+                 uint64_t default_value)
 {
     const struct state *s = command_state(command);
-    if (!setting_exists_for(command_kind_of(command, q), id))
-        return;
-    if (*heading != NULL)
-        bytes_printf(&command->text, "\n\n%s:", *heading);
-    *heading = NULL;
-    struct value_text value = command_format_setting(s, id, q->settings[id]);
-    bytes_printf(&command->text, "\n  %-28s %s", setting_info(id)->name,
-                 value.text[0] != '\0' ? value.text : "-");
-    if (q->settings[id] == default_value)
-        return;
-    if (value.text[0] == '\0') {
-        bytes_put_text(&command->text, " (the queue was deleted)");
-        return;
-    }
-    value = command_format_setting(s, id, default_value);
-    bytes_printf(&command->text, " (default %s)", value.text[0] != '\0' ? value.text : "none");
+    const struct value_text value = command_format_setting(s, id, q->settings[id]);
+    const struct value_text usual = command_format_setting(s, id, default_value);
+    bytes_printf(&command->text, "\n  %-28s ", setting_info(id)->name);
+    if (value.text[0] == '\0')
+        bytes_put_text(&command->text, "- (the queue was deleted)");
+    else
+        bytes_printf(&command->text, "%s (default %s)", value.text,
+                     usual.text[0] != '\0' ? usual.text : "none");
 }
 
-/* Lists the settings that differ from their defaults, and then the others by group. Omits the
- * unchanged settings that only the base protocol uses. */
+/* Lists the settings that differ from their defaults. */
 static void
 describe_settings(struct command *command, const struct queue *q)
 {
-    const char *heading = "Changed settings";
+    const enum queue_kind kind = command_kind_of(command, q);
+    unsigned count = 0;
     uint64_t defaults[SETTING_COUNT];
-    command_default_settings(command, q->name, command_kind_of(command, q), q->tier, defaults);
-    for (enum setting_id id = 0; id < SETTING_COUNT; id++)
-        if (q->settings[id] != defaults[id])
-            describe_setting(command, q, id, defaults[id], &heading);
-    for (enum setting_group group = 0; group < SETTING_GROUP_BASE_PROTOCOL; group++) {
-        heading = setting_group_name(group);
-        for (enum setting_id id = 0; id < SETTING_COUNT; id++)
-            if (setting_info(id)->group == group && q->settings[id] == defaults[id])
-                describe_setting(command, q, id, defaults[id], &heading);
+    command_default_settings(command, q->name, kind, q->tier, defaults);
+    for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
+        if (!setting_exists_for(kind, id) || q->settings[id] == defaults[id])
+            continue;
+        if (count++ == 0)
+            bytes_put_text(&command->text, "\n\nChanged settings:");
+        describe_setting(command, q, id, defaults[id]);
     }
-    bytes_printf(&command->text, "\n\n'queue explain %s' lists and explains all settings", q->name);
+    bytes_printf(&command->text,
+                 "\n\nAll %ssettings have their defaults. 'queue explain %s' lists them.",
+                 count > 0 ? "other " : "", q->name);
 }
 
 void

@@ -5,6 +5,7 @@
 #include "admin/commands/settings.h"
 
 #include "admin/authz.h"
+#include "admin/commands/setting_notes.h"
 #include "admin/commands/subscription.h"
 #include "admin/commands/table.h"
 #include "base/text/nearest.h"
@@ -200,8 +201,8 @@ fail_unknown_setting(struct command *command, enum queue_kind kind, struct slice
         if (strcasestr(typed, synonyms[i].part) != NULL && setting_exists_for(kind, synonyms[i].id))
             best = setting_info(synonyms[i].id)->name;
     command_fail(command, EXIT_USAGE,
-                 "there is no setting '%s'%s%s%s: '%s show' lists the settings", typed,
-                 best[0] != '\0' ? " (" : "", best, best[0] != '\0' ? "?)" : "", command->argv[0]);
+                 "there is no setting '%s'%s%s%s: 'queue explain NAME' lists the settings", typed,
+                 best[0] != '\0' ? " (" : "", best, best[0] != '\0' ? "?)" : "");
 }
 
 bool
@@ -251,8 +252,7 @@ command_protect_limits(struct record_settings_set *set, uint64_t delete_unused_s
 
 /* --- set --- */
 
-/* Appends a note if the queue already exceeds the new limit, or if the setting has no
- * effect. */
+/* Appends a note if the queue already exceeds the new limit. */
 static void
 put_note(
     struct bytes *out, const struct queue *q, uint64_t tasks, enum setting_id id, uint64_t value)
@@ -273,19 +273,6 @@ put_note(
                      "\nthe queue has %llu connection%s: none is closed, but new logins "
                      "are rejected until there are fewer than %llu",
                      (unsigned long long)tasks, plural(tasks), (unsigned long long)value);
-    else if (id == SETTING_LOG_LEVEL)
-        bytes_put_text(out, "\nthis log-level is only reported to clients; each node's "
-                            "logging is configured in its holdfast.conf");
-}
-
-const char *
-command_delay_note(const uint64_t *values)
-{
-    if (values[SETTING_RETENTION_SECS] == 0 ||
-        values[SETTING_DELAY_SECS] < values[SETTING_RETENTION_SECS])
-        return NULL;
-    return "delay-secs is not below retention-secs: messages that are sent directly to this queue "
-           "with this delay are rejected or expire undelivered until you change one of them";
 }
 
 const char *
@@ -300,10 +287,12 @@ command_filter_warning(const struct subscription *sub, const struct subscription
                : NULL;
 }
 
-/* Appends a note if the queue's messages will expire during its delay-secs. Returns the result of
- * deletion_warning(). */
+/* Appends the notes about the new settings. Returns the result of deletion_warning(). */
 static const char *
-check_effects(struct bytes *notes, const struct queue *q, const struct record_settings_set *set)
+check_effects(const struct command *command,
+              struct bytes *notes,
+              const struct queue *q,
+              const struct record_settings_set *set)
 {
     uint64_t values[SETTING_COUNT];
     if (set->count == 0)
@@ -311,10 +300,10 @@ check_effects(struct bytes *notes, const struct queue *q, const struct record_se
     memcpy(values, q->settings, sizeof values);
     for (uint32_t i = 0; i < set->count; i++)
         values[set->items[i].id] = set->items[i].value;
-    const char *note = command_delay_note(values);
-    if (note != NULL &&
-        (has_setting(set, SETTING_DELAY_SECS) || has_setting(set, SETTING_RETENTION_SECS)))
-        bytes_printf(notes, "\n%s", note);
+    setting_notes_put(notes,
+                      &(struct noted_queue){q->name, command_kind_of(command, q), values,
+                                            metadata_slice(q->metadata), q},
+                      set);
     if (has_setting(set, SETTING_MESSAGE_TTL_MS) && q->earlier_ttl_until_ms != 0 &&
         values[SETTING_MESSAGE_TTL_MS] != SETTING_NO_LIMIT && q->counts.messages > q->counts.dead)
         return "message-ttl-ms may remove the older messages that a policy has spared";
@@ -379,7 +368,7 @@ describe(struct command *command,
         put_note(&notes, q, live.tasks, id, set->items[i].value);
     }
     json_object_end(&w);
-    const char *warning = check_effects(&notes, q, set);
+    const char *warning = check_effects(command, &notes, q, set);
     if (warning == NULL && change->sub != NULL)
         warning = command_filter_warning(change->sub, &change->options);
     if (notes.size > 0)

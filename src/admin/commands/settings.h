@@ -56,9 +56,6 @@ bool command_read_target(struct command *command, const char *name, uint64_t *re
  * again without the limit. delete_unused_secs is the value that would apply without
  * this call. */
 void command_protect_limits(struct record_settings_set *set, uint64_t delete_unused_secs);
-/* Returns a static warning if a queue with these SETTING_COUNT values would expire its messages
- * during its delay-secs. Otherwise returns NULL. */
-const char *command_delay_note(const uint64_t *values);
 /* Works like deletion_warning() for new options of a subscription. */
 const char *command_filter_warning(const struct subscription *sub,
                                    const struct subscription_options *options);

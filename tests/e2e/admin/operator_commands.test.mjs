@@ -264,7 +264,7 @@ test("queue set changes every setting, and reports the range of an invalid value
   await refused(/max-messages: '0' is not an integer from 1 to 1099511627776 or 'unlimited'/, "max-messages=0");
   await refused(/max-messages: '1e3' is not an integer/, "max-tasks=7", "max-messages=1e3");
   await refused(
-    /there is no setting 'max-mesages' \(max-messages\?\): 'queue show' lists the settings/,
+    /there is no setting 'max-mesages' \(max-messages\?\): 'queue explain NAME' lists the settings/,
     "max-mesages=5",
   );
   await refused(/max-tasks is given twice/, "max-tasks=5", "max-tasks=6");

@@ -89,7 +89,10 @@ after(() => t.cluster.down());
 test("a new queue is unlimited, its limits can change, and rejected publishes are counted and logged", async () => {
   assert.equal((await t.show("demo")).settings["max-messages"], 1000000);
   await t.json("queue create limited");
-  assert.match((await t.ctl("queue show limited")).out, /max-messages +unlimited\n  max-messages-memory +unlimited\n/);
+  assert.match(
+    (await t.ctl("queue explain limited")).out,
+    /max-messages=unlimited\n[^]*max-messages-memory=unlimited\n/,
+  );
   assert.equal((await t.ctl("consumer list")).out, "there are no consumers\n");
   await t.publish("limited", [{ body: "first" }]);
   assert.match((await t.ctl("queue set limited max-messages=1")).out, /1, was unlimited\nthe queue has 1 message:/);

@@ -414,15 +414,23 @@ test("new queues differ from the defaults exactly as the table in protocols.md s
   }
 });
 
-test("queue show lists changed settings first, and queue explain groups all settings", async () => {
+test("queue show lists only the changed settings, and queue explain groups all settings", async () => {
   const name = await create({ "retention-secs": 604800, "max-ws-msg-len": 2048 });
   const print = (verb) => printed("--socket", node.socket, "queue", verb, name);
   const [, changed, ...others] = print("show").replace(/ +/g, " ").split("\n\n");
   assert.equal(changed, "Changed settings:\n max-ws-msg-len 2KiB (default 64KiB)\n retention-secs 7d (default 0)");
-  assert.match(others.join("\n"), /^Retries:\n max-deliveries auto$/m);
-  assert.doesNotMatch(others.join("\n"), / retention-secs|log-level/);
+  assert.deepEqual(others, [`All other settings have their defaults. 'queue explain ${name}' lists them.\n`]);
+  assert.match(
+    printed("--socket", node.socket, "queue", "show", await create()),
+    /\.\n\nAll settings have their defaults/,
+  );
   const explained = print("explain");
   assert.match(explained, /^Retention:\n {2}retention-secs=7d$[^]*^Base protocol:$/m);
+  for (const setting of ["on-reject", "on-exhausted"])
+    assert.match(
+      explained.replace(/\s+/g, " "),
+      new RegExp(`${setting}=auto [^=]*auto discards it only in a queue that AMQP 0-9-1 has declared`),
+    );
   assert.deepEqual(explained.match(/(?<=^ {2})[a-z-]+(?==)/gm).sort(), Object.keys((await show(name)).settings).sort());
 });
 

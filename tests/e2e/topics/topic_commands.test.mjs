@@ -51,7 +51,7 @@ test("queues, topics and subscriptions are listed with their kind and their appl
   assert.match((await t.ctl("subscription list --topic news")).out, /^app +news +live +2 .*\ncms +news +live +0 /m);
   assert.match(
     (await t.ctl("subscription show cms")).out,
-    /kinds article,video, prefix news\/\n  live: lag 0, missed 0[^]*max-deliveries +5/,
+    /After 5 deliveries[^]*kinds article,video, prefix news\/\n  live: lag 0, missed 0[^]*max-replays-per-day +9/,
   );
 });
 

@@ -2,6 +2,7 @@
  * the same settings, so a setting that it omits has its default. */
 #include "admin/commands/create.h"
 #include "admin/commands/definitions/define_declaration.h"
+#include "admin/commands/setting_notes.h"
 #include "admin/commands/settings.h"
 #include "base/text/plural.h"
 #include "broker/core/dead_letters.h"
@@ -336,6 +337,27 @@ check_change(struct item *item, const struct queue *q, enum setting_id id, uint6
     return caller_require(item->command, needed.permissions, needed.name);
 }
 
+/* Writes the notes about the settings that the definition changes. A definition that has been applied
+ * therefore gets none. */
+static void
+put_notes(struct item *item, const struct queue_plan *plan)
+{
+    const struct json_node *given = json_tree_get(item->definition, "settings");
+    const struct noted_queue q = {
+        plan->stored_name, plan->kind, plan->spec.settings,
+        plan->old != NULL ? metadata_slice(plan->old->metadata) : plan->spec.metadata, plan->old};
+    struct record_settings_set set = {.count = 0};
+    struct bytes lines = {0};
+    for (enum setting_id id = 0; id < SETTING_COUNT; id++)
+        if (q.old != NULL ? value_of(item->state, q.old, id) != q.values[id]
+                          : json_tree_has(given, setting_info(id)->name))
+            add_setting(&set, id, q.values[id]);
+    setting_notes_put(&lines, &q, &set);
+    if (lines.size > 0)
+        bytes_put(&item->note, lines.data + 1, lines.size - 1);
+    bytes_fini(&lines);
+}
+
 static bool
 plan_settings(struct item *item, struct queue_plan *plan)
 {
@@ -362,6 +384,7 @@ plan_settings(struct item *item, struct queue_plan *plan)
         return item_fail(item, EXIT_REFUSED,
                          "a queue with a dead-letter exchange cannot have a dead-letter-queue");
     }
+    put_notes(item, plan);
     for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
         uint64_t old = q != NULL ? value_of(item->state, q, id) : defaults[id];
         bool is_target = id == SETTING_DEAD_LETTER_QUEUE;
