@@ -287,7 +287,7 @@ static const struct {
     {PROBLEM_MISSED, "The message was", "The messages were"},
     {PROBLEM_MISSED, "the message again", "the messages again"},
     {PROBLEM_DEAD_LETTERS, "It was moved", "They were moved"},
-    {PROBLEM_DEAD_LETTERS, "return it", "return them"},
+    {PROBLEM_DEAD_LETTERS, "dlq list", "dlq groups"},
     {PROBLEM_BACKLOG_MISSING, "the segment from", "the segments from"},
     {PROBLEM_DISK_FILLING, "that queue", "those queues"},
 };
