@@ -108,6 +108,7 @@ export class Subscriber extends Actor {
    * after TRIES attempts. */
   async connect() {
     this.held.clear();
+    this.isLeaving = false;
     const client = await Client.open(this.cluster.info.nodes[this.node].url, this.cluster.ca);
     client.socket.on("message", () => this.trackFrame(client));
     const resume = this.sessionid ? { sessionid: this.sessionid, replay: true } : {};
@@ -126,14 +127,18 @@ export class Subscriber extends Actor {
       throw new Error(
         `login: ${JSON.stringify(reply)}, try ${this.tries}, ${this.mayBeGone ? "may be gone" : "is there"}; ${this.lastError}`,
       );
-    Object.assign(this, { sessionid: reply.sessionid, tries: 0, isLeaving: false });
+    Object.assign(this, { sessionid: reply.sessionid, tries: 0 });
     return client;
   }
 
-  /** Removes the newest frame and updates the in-flight set, unless the frame is a reply. */
+  /** Updates the in-flight set with the newest frame, and removes that frame unless it is a reply. */
   trackFrame(client) {
     const frame = client.frames.at(-1);
-    if (frame?.status !== undefined) return;
+    if (frame.status !== undefined) {
+      // The context of an ack is its message, which a frame in the same tick can deliver again.
+      frame.wasHeld = frame.code !== 305 && this.held.delete(frame.context);
+      return;
+    }
     client.frames.pop();
     if (frame.deleted || frame.movedtodlq) {
       this.held.delete(frame.id);
@@ -150,10 +155,9 @@ export class Subscriber extends Actor {
     if (chance(0.02)) return this.change();
     const id = pick([...this.held]);
     if (id === undefined) return sleep(5);
-    const reply = await this.client.ask({ id, ack: chance(0.9) ? 1 : 0 });
-    if (reply.code === 301) assert.ok(!this.held.has(id), "301 for a message that it holds");
+    const reply = await this.client.ask({ id, ack: chance(0.9) ? 1 : 0, context: id });
+    if (reply.code === 301) assert.ok(!reply.wasHeld, "301 for a message that it holds");
     else if (reply.code !== 305) assert.equal(reply.status, "Success.");
-    if (reply.code !== 305) this.held.delete(id);
   }
 
   async logout() {
