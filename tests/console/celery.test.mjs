@@ -1,11 +1,10 @@
-// Tests the console with an unmodified Celery worker, whose tasks fail into a dead-letter exchange. The environment
-// variable CELERY is the path of the program `celery`.
+// Tests the console with an unmodified Celery worker, whose tasks fail into a dead-letter exchange.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { after, before, test } from "node:test";
 import { closeAll, connect, openChannel } from "../e2e/amqp091/support.mjs";
-import { Cluster, root, until } from "../e2e/lib/harness.mjs";
+import { Cluster, PYTHON, root, until } from "../e2e/lib/harness.mjs";
 import { DESKTOP, PHONE, Tab, launch } from "./browser.mjs";
 
 const TASK_COUNT = 14; // Two tasks are returned alone, ten as a trial, and at least two as the rest.
@@ -31,7 +30,7 @@ function startWorker({ amqp }) {
     PYTHONDONTWRITEBYTECODE: "1",
   };
   const options = { cwd: `${root}/tests/console`, env, stdio: ["ignore", "pipe", "pipe"], detached: true };
-  worker = spawn(process.env.CELERY, ["--app", "celery_app", "worker", "--concurrency=1"], options);
+  worker = spawn(PYTHON, ["-m", "celery", "--app", "celery_app", "worker", "--concurrency=1"], options);
   for (const stream of [worker.stdout, worker.stderr]) stream.on("data", (data) => (output += data));
   return until(() => ctl("queue", "show", "celery"), WAIT_MS);
 }

@@ -3,14 +3,14 @@
 import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { Cluster, root, sleep, until } from "../../e2e/lib/harness.mjs";
+import { Cluster, PYTHON, root, sleep, until } from "../../e2e/lib/harness.mjs";
 
 const JOBS = process.env.DRILL_SHORT ? 2000 : 10000;
 const JOBS_A_SECOND = 150;
 const LEASE_SECS = 15;
 const STALL_MS = 120000; // The time limit without a job being sent or done.
 
-const celery = [process.env.HOLDFAST_PYTHON ?? "/usr/bin/python3", join(root, "tests/e2e/jobs/celery_app.py")];
+const celery = [PYTHON, join(root, "tests/e2e/jobs/celery_app.py")];
 const sqs = { killsMin: 1, killEveryMs: 10000 };
 const applications = {
   celery: { command: celery, ...sqs },

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { program, root, until } from "../../e2e/lib/harness.mjs";
+import { PYTHON, program, root, until } from "../../e2e/lib/harness.mjs";
 import { hostOf, Lan } from "./support/lan.mjs";
 import { must, Operator } from "./support/machines.mjs";
 
@@ -26,10 +26,10 @@ const CLIENTS = {
   "the Go library": "./publish-go",
   "the JavaScript library": `node --input-type=module -e 'const client = await (await import("holdfast-mq")).connect();
     await client.queue("orders").publish("hello"); await client.close()'`,
-  "the Python library": `/usr/bin/python3 -c 'import holdfast; c = holdfast.connect(); c.queue("orders").publish("hello"); c.close()'`,
+  "the Python library": `"${PYTHON}" -c 'import holdfast; c = holdfast.connect(); c.queue("orders").publish("hello"); c.close()'`,
   "holdfastctl over WebSocket": "env -u HOLDFAST_ADMIN_URL holdfastctl pub --queue orders hello",
   "holdfastctl over the admin port": `env -u HOLDFAST_URL holdfastctl --url https://${NAME}:9523 queue show orders`,
-  "the guide's Python program": "/usr/bin/python3 publish.py hello",
+  "the guide's Python program": `"${PYTHON}" publish.py hello`,
   "the guide's JavaScript program": "node publish.mjs hello",
 };
 

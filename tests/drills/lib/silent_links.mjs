@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { execSync, spawn } from "node:child_process";
 import { join } from "node:path";
-import { program, root, sleep, until } from "../../e2e/lib/harness.mjs";
+import { PYTHON, program, root, sleep, until } from "../../e2e/lib/harness.mjs";
 import { run } from "./support/cluster.mjs";
 import { Crowd } from "./support/crowd.mjs";
 import { Lan } from "./support/lan.mjs";
@@ -71,7 +71,7 @@ async function drillLibrary() {
     HOLDFAST_CA: cluster.info.ca,
   };
   const args = ["-B", join(root, "tests/drills/lib/silent_links.py"), ...nodes.map(({ host }) => host)];
-  library = spawn("/usr/bin/python3", args, { env, stdio: ["ignore", "pipe", "inherit"] });
+  library = spawn(PYTHON, args, { env, stdio: ["ignore", "pipe", "inherit"] });
   let times = [];
   library.stdout.on("data", () => times.push(now()));
   const home = () => Number(/10\.99\.0\.(\d):9443/.exec(execSync("ss -Htn state established"))[1]);

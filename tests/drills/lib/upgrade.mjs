@@ -5,7 +5,6 @@ import { execFile } from "node:child_process";
 import dns from "node:dns";
 import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import net from "node:net";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { ADMIN_TOUR } from "../../e2e/lib/admin_tour.mjs";
@@ -126,7 +125,6 @@ function resolveToAllNodes() {
       [0, 1, 2].map((i) => ({ address: `127.0.0.${1 + ((turn + i) % 3)}`, family: 4 })),
     );
   };
-  net.setDefaultAutoSelectFamily(true); // Trying every address is the default from Node.js 20 on.
 }
 
 async function startSdkLoad(cluster) {

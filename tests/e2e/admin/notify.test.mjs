@@ -9,7 +9,7 @@ import { createInterface } from "node:readline";
 import { after, afterEach, before, describe, test } from "node:test";
 import { closeAll, connect, get, openChannel, publish } from "../amqp091/support.mjs";
 import { environment, EXIT, home, program } from "../lib/ctl.mjs";
-import { Cluster, printed, root, until } from "../lib/harness.mjs";
+import { Cluster, PYTHON, printed, root, until } from "../lib/harness.mjs";
 
 const PASSWORD = "pass #word 'x'";
 const HOOK = "/hooks/secret-path";
@@ -51,7 +51,7 @@ function inbox() {
 async function mailServer(mode = "starttls") {
   const outage = join(mkdtempSync(join(home, "smtp-")), "outage");
   const script = join(root, "tests/e2e/admin/smtp_server.py");
-  const child = start("/usr/bin/python3", [script, mode, path("server.pem"), path("server.key"), PASSWORD, outage]);
+  const child = start(PYTHON, [script, mode, path("server.pem"), path("server.key"), PASSWORD, outage]);
   const lines = createInterface(child.stdout);
   const [port] = await Promise.race([once(lines, "line"), child.status.then(() => assert.fail(child.log))]);
   const box = inbox();

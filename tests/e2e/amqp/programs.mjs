@@ -8,13 +8,13 @@ import { skipWithout } from "../lib/specification.mjs";
 
 const language = process.env.AMQP_LANGUAGE;
 const command = {
-  python: (name) => ["/usr/bin/python3", `${name}.py`],
+  python: (name) => [`${root}/build/venv/tests-e2e-amqp-python/bin/python`, `${name}.py`],
   javascript: (name) => ["node", name === "specification" ? `${name}.cjs` : `${name}.mjs`],
   go: (name) => [`./${name}`],
   java: (name) => [
     "java",
     "-cp",
-    ".:target/dependency/*",
+    name === "specification" ? ".:javax/*" : ".:jakarta/*",
     { relay: "Relay", example: "Example", features: "Features", specification: "Main" }[name],
   ],
   rust: (name) => [`target/debug/${name}`],

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { after, before, test } from "node:test";
-import { Cluster, root } from "../lib/harness.mjs";
+import { Cluster, PYTHON, root } from "../lib/harness.mjs";
 import { HttpConnection, sqsRequest } from "../lib/sqs_smq.mjs";
 
 let cluster;
@@ -27,11 +27,7 @@ async function check(name, queue, destination = queue) {
   });
   assert.equal((await HttpConnection.once(endpoint, request)).status, 200);
   const env = { ENDPOINT: endpoint, AWS_ACCESS_KEY_ID: key.id, AWS_SECRET_ACCESS_KEY: key.secret };
-  execFileSync(
-    process.env.HOLDFAST_PYTHON ?? "/usr/bin/python3",
-    [`${root}/tests/e2e/aws/late_delete.py`, name, queue],
-    { env, stdio: "pipe", timeout: 120000 },
-  );
+  execFileSync(PYTHON, [`${root}/tests/e2e/aws/late_delete.py`, name, queue], { env, stdio: "pipe", timeout: 120000 });
 }
 
 function checkQueue(name, queue, ...settings) {

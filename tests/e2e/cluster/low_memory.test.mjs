@@ -92,7 +92,7 @@ test("a node without a backlog on disk releases the memory in which it has read 
   cluster.ctl(1, "msg", "purge", "--queue", "demo", "--yes");
   cluster.run("kill", "1");
   const start = [join(root, "deploy", "local-cluster"), "start", "1", "--dir", cluster.dir];
-  execFileSync("/usr/bin/python3", ["-c", WITHOUT_HUGE_PAGES, ...start], { timeout: 60000 });
+  execFileSync("python3", ["-c", WITHOUT_HUGE_PAGES, ...start], { timeout: 60000 });
   await cluster.waitLeader();
   await until(() => heapKiB() < before + 8192);
 });

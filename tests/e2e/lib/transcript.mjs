@@ -17,7 +17,7 @@ import { cpSync, mkdtempSync, readFileSync, readdirSync, rmSync, symlinkSync, wr
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
-import { program, root, until } from "./harness.mjs";
+import { PYTHON, program, root, until } from "./harness.mjs";
 
 /** The paths of the tutorial's lessons, in order. */
 export const LESSONS = readdirSync(join(root, "docs/tutorial"))
@@ -88,12 +88,17 @@ export class Reader {
     cpSync(join(root, "src/client/js"), join(this.home, "node_modules/holdfast-mq"), { recursive: true });
     cpSync(join(root, "src/client/python/holdfast"), join(this.home, "holdfast"), { recursive: true });
     symlinkSync(join(root, "tests/e2e/node_modules/ws"), join(this.home, "node_modules/ws"));
-    symlinkSync("/usr/bin/python3", join(this.home, "python3")); // This Python has Debian's packages.
     this.env = {
       ...process.env,
       HOME: this.home,
       PWD: this.home,
-      PATH: [this.home, dirname(program("ctl", "holdfastctl")), join(root, "deploy"), process.env.PATH].join(":"),
+      PATH: [
+        this.home,
+        dirname(PYTHON),
+        dirname(program("ctl", "holdfastctl")),
+        join(root, "deploy"),
+        process.env.PATH,
+      ].join(":"),
       PYTHONUNBUFFERED: "1",
       // Either variable would slow down the start of every program.
       PYTHONDONTWRITEBYTECODE: undefined,

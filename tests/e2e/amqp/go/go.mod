@@ -1,5 +1,5 @@
 module clients
 
-go 1.19
+go 1.27
 
-require github.com/Azure/go-amqp v1.5.1
+require github.com/Azure/go-amqp v1.7.0

@@ -3,8 +3,8 @@
 import static java.lang.System.getenv;
 
 import java.util.*;
-import javax.jms.*;
-import javax.jms.Queue;
+import jakarta.jms.*;
+import jakarta.jms.Queue;
 import org.apache.qpid.jms.JmsConnectionFactory;
 
 class Features {

@@ -1,5 +1,5 @@
 // The relay of ../README.md, with Qpid JMS.
-import javax.jms.*;
+import jakarta.jms.*;
 import org.apache.qpid.jms.JmsConnectionFactory;
 
 class Relay {

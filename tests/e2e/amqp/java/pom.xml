@@ -1,14 +1,17 @@
-<!-- Only to fetch the client. Version 1 is the one with javax.jms. -->
+<!-- Only to fetch the client. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>holdfast</groupId>
   <artifactId>clients</artifactId>
   <version>0</version>
+  <properties>
+    <client.version>2.11.0</client.version>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>org.apache.qpid</groupId>
       <artifactId>qpid-jms-client</artifactId>
-      <version>1.11.0</version>
+      <version>${client.version}</version>
     </dependency>
   </dependencies>
 </project>

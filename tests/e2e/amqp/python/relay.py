@@ -9,7 +9,8 @@ client = proton.utils.BlockingConnection(url, timeout=60)
 inbox = client.create_receiver(inbox_address, credit=4)
 outbox = client.create_sender(outbox_address)
 
-while (body := inbox.receive().body) != "stop":
+# A binary body is a view of its message's memory, so the message must outlive it.
+while (body := (message := inbox.receive()).body) != "stop":
     if isinstance(body, str):
         outbox.send(proton.Message(body.upper()))
     else:
