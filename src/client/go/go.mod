@@ -1,5 +1,5 @@
 module holdfast.example/holdfast
 
-go 1.21
+go 1.27
 
-require github.com/coder/websocket v1.8.13
+require github.com/coder/websocket v1.8.17

@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 from urllib.parse import urlsplit
 from weakref import WeakSet
 
-from websockets import ConnectionClosed, WebSocketException, connect
+from websockets import ConnectionClosed, InvalidStatus, WebSocketException, connect
 
 from ._batch import DELIVERIES, Frame, decode_batch
 from ._errors import Code, HoldfastError
@@ -59,10 +59,7 @@ if hasattr(os, "register_at_fork"):
 async def _look_up(host: str | None, port: int) -> list[Any]:
     look_up = partial(original("socket", "getaddrinfo"), host, port, type=socket.SOCK_STREAM)
     with closing(ThreadPool("holdfast-dns")) as pool:
-        try:
-            addresses, error = await pool.run(look_up)
-        except RuntimeError:  # some Python versions cannot start a thread during atexit
-            return list(look_up())
+        addresses, error = await pool.run(look_up)
     if error:
         raise error
     return list(addresses)
@@ -94,7 +91,7 @@ async def _dial(url: str, rotation: int) -> socket.socket:
 def _translate_error(url: str, error: Exception) -> HoldfastError:
     if isinstance(error, ssl.SSLCertVerificationError):
         return HoldfastError(Code.CERTIFICATE, f"{url}: {error.verify_message} (check the ca option or HOLDFAST_CA)")
-    if getattr(getattr(error, "response", error), "status_code", None) == 400:  # moved in websockets 14
+    if isinstance(error, InvalidStatus) and error.response.status_code == 400:
         return HoldfastError(Code.NO_SUCH_QUEUE, f"{url}: the server rejected the request with HTTP status 400")
     if isinstance(error, ConnectionClosed):
         if error.rcvd and error.rcvd.code == CLOSE_CODE_TOO_LARGE:

@@ -85,7 +85,7 @@ def _on_signal_before_run(number: int, frame: Any) -> None:
         _held = number
         for client in consuming:
             client._stop_consumers_soon()
-        with suppress(RuntimeError):  # some Python versions cannot start a thread during atexit
+        with suppress(RuntimeError):  # an error must not escape from a signal handler
             start_os_thread(_repeat_held_signal, "holdfast-signal")
         return
     is_installed = signal.getsignal(number) is _on_signal_before_run  # otherwise another handler has called this one
