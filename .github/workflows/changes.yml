@@ -17,13 +17,14 @@ jobs:
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
-    # This image is Debian 12 with git and a current Go. The tests create namespaces and mount file systems.
+    # This image is Debian 12 with git and Go. The tests create namespaces and mount file systems.
     container:
-      image: golang:1-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init --shm-size 4g
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
+      - uses: ./.github/actions/toolchain
       - run: go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
       - run: .ci/run

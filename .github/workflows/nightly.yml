@@ -17,16 +17,17 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 240
     container:
-      image: golang:1-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init --shm-size 4g
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
+      - uses: ./.github/actions/toolchain
       - run: tests/run nightly
       - name: Keep the fuzzers' findings
         if: failure()
-        uses: actions/upload-artifact@v6
+        uses: actions/upload-artifact@v7
         with:
           path: build-fuzz/artifacts
           if-no-files-found: ignore

@@ -21,27 +21,28 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container:
-      image: golang:1-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
+      - uses: ./.github/actions/toolchain
       # Go's checksum database verifies these versions. The tag of another party's action could be moved.
-      - run: go install helm.sh/helm/v4/cmd/helm@v4.2.0
-      - run: go install github.com/anchore/syft/cmd/syft@v1.44.0
+      - run: go install helm.sh/helm/v4/cmd/helm@v4.3.3
+      - run: go install github.com/anchore/syft/cmd/syft@v1.58.0
       - if: github.event_name == 'push'
         run: deploy/packaging/publish --check "$GITHUB_REF_NAME"
         env:
           REGISTRY: ${{ vars.REGISTRY }}
       - run: deploy/packaging/release --output build/release
       - run: tests/packages build/release
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: build/release
       - run: tar -x -C build -f build/release/holdfast-site-*.tar.xz --one-top-level=site --strip-components=1
-      - uses: actions/upload-pages-artifact@v4
+      - uses: actions/upload-pages-artifact@v5
         with:
           path: build/site
           retention-days: 30 # The job `site` may be repeated after a failure.
@@ -57,13 +58,16 @@ jobs:
       contents: write
       packages: write
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v7
+      - uses: actions/download-artifact@v8
         with:
           name: release
           path: build/release
+      - uses: actions/setup-python@v7
+        with:
+          python-version: "3.15"
       - run: sudo deploy/install-deps publish
       - run: deploy/packaging/sign build/release
         env:
@@ -86,9 +90,12 @@ jobs:
     permissions:
       id-token: write
     steps:
-      - uses: actions/download-artifact@v7
+      - uses: actions/download-artifact@v8
         with:
           name: release
+      - uses: actions/setup-python@v7
+        with:
+          python-version: "3.15"
       - run: python3 -m venv venv && venv/bin/pip install 'twine>=7,<8'
       - run: venv/bin/twine upload --non-interactive --skip-existing holdfast_client-*
 
@@ -100,13 +107,12 @@ jobs:
     permissions:
       id-token: write
     steps:
-      - uses: actions/download-artifact@v7
+      - uses: actions/download-artifact@v8
         with:
           name: release
-      # Trusted publishing needs npm 11.5.1 or later.
-      - uses: actions/setup-node@v6
+      - uses: actions/setup-node@v7
         with:
-          node-version: 24
+          node-version: 26
           package-manager-cache: false
       - run: |
           version=${GITHUB_REF_NAME#v}
@@ -123,4 +129,4 @@ jobs:
       id-token: write
       pages: write
     steps:
-      - uses: actions/deploy-pages@v4
+      - uses: actions/deploy-pages@v5
