@@ -3,12 +3,11 @@ import { test } from "node:test";
 import { LibraryFixture } from "./libraries.mjs";
 import { codeBlocks } from "./support.mjs";
 
-const skip = parseInt(process.versions.node) < 20 && "this test needs Node.js 20";
 const NEXT = ["env", "NEXT_TELEMETRY_DISABLED=1", "node_modules/.bin/next"];
 
 export function testNextjs(name) {
   const fixture = new LibraryFixture(name);
-  test("the site builds without the environment, starts during an outage, and publishes", { skip }, async (t) => {
+  test("the site builds without the environment, starts during an outage, and publishes", async (t) => {
     for (const code of codeBlocks("src/client/js/README.md", "Web servers", "js"))
       fixture.write(code.match(/^\/\/ (.*)/)[1], code);
     fixture.run([...NEXT, "build"]);

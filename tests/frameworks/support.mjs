@@ -115,9 +115,10 @@ export class Fixture {
     this.env.JDK_JAVA_OPTIONS = this.run(["sh", "-ec", `${commands}echo "$JDK_JAVA_OPTIONS"`]).at(-1);
   }
 
-  /** Calls an AWS action and returns its result, for example aws("sns", "list_topics"). */
+  /** Calls an AWS action and returns its result, for example aws("sns", "list_topics"). The framework's
+   * requirements.txt must install boto3. */
   aws(service, method, parameters = {}) {
-    return JSON.parse(this.run(["/usr/bin/python3", "-c", BOTO3_CALL, service, method, JSON.stringify(parameters)])[0]);
+    return JSON.parse(this.run(["venv/bin/python", "-c", BOTO3_CALL, service, method, JSON.stringify(parameters)])[0]);
   }
 
   /** Creates an SNS topic and returns its ARN. A name that ends in .fifo creates a FIFO topic. */

@@ -8,11 +8,7 @@ const python = (file, env) => ({
   command: ["python/venv/bin/python", `python/${file}.py`],
   env: { PYTHONPATH: `${root}/src/client/python`, ...env },
 });
-// Node.js 18 tries only the first address of localhost, but HAProxy and the slow link do not listen on ::1.
-const javascript = (file) => ({
-  toolchain: "javascript",
-  command: ["node", "--dns-result-order=ipv4first", `javascript/${file}.mjs`],
-});
+const javascript = (file) => ({ toolchain: "javascript", command: ["node", `javascript/${file}.mjs`] });
 const java = (name) => ({
   toolchain: "java",
   command: ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", "java/classes:java/libraries/*", name],

@@ -59,11 +59,7 @@ export class Scenario {
 
   /** Resolves to URLs that lead to the given ones through a slow link. */
   async #startSlowLink(urls) {
-    const command = [
-      "/usr/bin/python3",
-      `${root}/tests/ordinary/slow_link.py`,
-      ...urls.map((url) => new URL(url).port),
-    ];
+    const command = ["python3", `${root}/tests/ordinary/slow_link.py`, ...urls.map((url) => new URL(url).port)];
     const link = await this.#start("link", command);
     return urls.map((url, i) => url.replace(/:\d+/, `:${link.readyWords[i]}`));
   }

@@ -1,29 +1,32 @@
 <!-- Maven only fetches these libraries. ../install compiles the program. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
-  <groupId>holdfast</groupId>
+  <parent>
+    <groupId>holdfast</groupId>
+    <artifactId>frameworks</artifactId>
+    <version>0</version>
+  </parent>
   <artifactId>camel</artifactId>
-  <version>0</version>
   <dependencies>
     <dependency>
       <groupId>org.apache.camel</groupId>
       <artifactId>camel-core</artifactId>
-      <version>4.17.0</version>
+      <version>4.18.0</version>
     </dependency>
     <dependency>
       <groupId>org.apache.camel</groupId>
       <artifactId>camel-main</artifactId>
-      <version>4.17.0</version>
+      <version>4.18.0</version>
     </dependency>
     <dependency>
       <groupId>org.apache.camel</groupId>
       <artifactId>camel-amqp</artifactId>
-      <version>4.17.0</version>
+      <version>4.18.0</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
-      <version>2.0.17</version>
+      <version>2.0.20</version>
     </dependency>
   </dependencies>
 </project>

@@ -31,7 +31,7 @@ async function startApi(t) {
   return Object.assign(api, { url: `http://127.0.0.1:${server.address().port}` });
 }
 
-const LIBRARY = ["/usr/bin/python3", "-B", "with_library.py"];
+const LIBRARY = ["venv/bin/python", "-B", "with_library.py"];
 const APPLICATIONS = {
   celery: {
     producer: ["venv/bin/python", "with_celery.py"],

@@ -1,5 +1,5 @@
 module program
 
-go 1.25
+go 1.27
 
-require gocloud.dev v0.49.0
+require gocloud.dev v0.51.0

@@ -4,7 +4,6 @@ import { StackFixture } from "../stacks.mjs";
 
 const fixture = new StackFixture("node-clients");
 const sender = (program) => (job) => fixture.call(["node", program, job]);
-const skip = parseInt(process.versions.node) < 20 && "NestJS and the AWS SDK need Node.js 20";
 
 test("amqplib works while each node is down", async (t) => {
   fixture.paste("amqplib", "js", "amqplib_config.mjs");
@@ -12,7 +11,7 @@ test("amqplib works while each node is down", async (t) => {
   await fixture.checkFailover(worker, "shop~orders", sender("with_amqplib.mjs"));
 });
 
-test("NestJS handles events and requests while each node is down", { skip }, async (t) => {
+test("NestJS handles events and requests while each node is down", async (t) => {
   fixture.paste("NestJS", "js", "nestjs_config.mjs");
   const worker = fixture.start(t, ["node", "with_nestjs.mjs"]);
   await fixture.checkFailover(worker, "shop~events", async (job) =>
@@ -20,7 +19,7 @@ test("NestJS handles events and requests while each node is down", { skip }, asy
   );
 });
 
-test("sqs-consumer works while each node is down", { skip }, async (t) => {
+test("sqs-consumer works while each node is down", async (t) => {
   fixture.source();
   fixture.paste("sqs-consumer", "js", "consumer.mjs");
   await sender("send_to_sqs.mjs")("early");

@@ -1,14 +1,17 @@
 <!-- Maven only fetches these libraries. ../install compiles the program. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
-  <groupId>holdfast</groupId>
+  <parent>
+    <groupId>holdfast</groupId>
+    <artifactId>frameworks</artifactId>
+    <version>0</version>
+  </parent>
   <artifactId>qpid-jms</artifactId>
-  <version>0</version>
   <dependencies>
     <dependency>
       <groupId>org.apache.qpid</groupId>
       <artifactId>qpid-jms-client</artifactId>
-      <version>2.7.0</version>
+      <version>2.11.0</version>
     </dependency>
   </dependencies>
 </project>

@@ -1,15 +1,18 @@
 <!-- ../install compiles the program, and then runs the Quarkus plugin, which generates target/quarkus-app. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
-  <groupId>holdfast</groupId>
+  <parent>
+    <groupId>holdfast</groupId>
+    <artifactId>frameworks</artifactId>
+    <version>0</version>
+  </parent>
   <artifactId>quarkus</artifactId>
-  <version>0</version>
   <dependencyManagement>
     <dependencies>
       <dependency>
         <groupId>io.quarkus</groupId>
         <artifactId>quarkus-bom</artifactId>
-        <version>3.33.2</version>
+        <version>3.34.2</version>
         <type>pom</type>
         <scope>import</scope>
       </dependency>
@@ -27,7 +30,7 @@
       <plugin>
         <groupId>io.quarkus</groupId>
         <artifactId>quarkus-maven-plugin</artifactId>
-        <version>3.33.2</version>
+        <version>3.34.2</version>
       </plugin>
     </plugins>
   </build>

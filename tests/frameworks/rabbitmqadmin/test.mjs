@@ -5,7 +5,7 @@ import { get, publish } from "../../e2e/amqp091/support.mjs";
 import { ManagementFixture } from "../management.mjs";
 
 const fixture = new ManagementFixture("rabbitmqadmin");
-const SCRIPT = 'exec /usr/bin/python3 tools/lib/rabbitmq/plugins/rabbitmq_management-*/priv/www/cli/rabbitmqadmin "$@"';
+const SCRIPT = 'exec python3 tools/lib/rabbitmq/plugins/rabbitmq_management-*/priv/www/cli/rabbitmqadmin "$@"';
 
 /** Returns a function that runs a command with the guide's key, and returns the rows of its output. */
 function toolOf(name) {

@@ -1,5 +1,5 @@
 module program
 
-go 1.21
+go 1.27
 
 require github.com/aliyun/aliyun-mns-go-sdk v1.0.11

@@ -1,9 +1,12 @@
 <!-- Maven only fetches these libraries. ../install compiles the program. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
-  <groupId>holdfast</groupId>
+  <parent>
+    <groupId>holdfast</groupId>
+    <artifactId>frameworks</artifactId>
+    <version>0</version>
+  </parent>
   <artifactId>smq-java</artifactId>
-  <version>0</version>
   <dependencies>
     <dependency>
       <groupId>com.aliyun.mns</groupId>

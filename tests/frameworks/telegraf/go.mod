@@ -1,5 +1,5 @@
 module program
 
-go 1.25
+go 1.27
 
-require github.com/influxdata/telegraf v1.37.2
+require github.com/influxdata/telegraf v1.41.0

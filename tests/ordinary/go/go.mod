@@ -1,6 +1,6 @@
 module program
 
-go 1.21
+go 1.27
 
 require holdfast.example/holdfast v0.0.0
 

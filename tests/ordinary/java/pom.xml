@@ -1,16 +1,20 @@
 <!-- Maven only fetches these libraries. tests/frameworks/install compiles the programs. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
-  <groupId>holdfast</groupId>
+  <parent>
+    <groupId>holdfast</groupId>
+    <artifactId>frameworks</artifactId>
+    <version>0</version>
+    <relativePath>../../frameworks/pom.xml</relativePath>
+  </parent>
   <artifactId>ordinary</artifactId>
-  <version>0</version>
   <!-- Both clients use Netty, whose modules must all have the same version. -->
   <dependencyManagement>
     <dependencies>
       <dependency>
         <groupId>io.netty</groupId>
         <artifactId>netty-bom</artifactId>
-        <version>4.2.20.Final</version>
+        <version>4.2.22.Final</version>
         <type>pom</type>
         <scope>import</scope>
       </dependency>
@@ -20,17 +24,17 @@
     <dependency>
       <groupId>org.springframework.amqp</groupId>
       <artifactId>spring-rabbit</artifactId>
-      <version>4.2.0</version>
+      <version>4.2.1</version>
     </dependency>
     <dependency>
       <groupId>org.apache.qpid</groupId>
       <artifactId>qpid-jms-client</artifactId>
-      <version>2.7.0</version>
+      <version>2.11.0</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
-      <version>2.0.18</version>
+      <version>2.0.20</version>
     </dependency>
   </dependencies>
 </project>
