@@ -149,8 +149,23 @@ test("the README's commands stop at an old toolchain, and name the version and w
     assert.match(stop(command, { python3: "echo Python 3.9.2" }), /Python 3\.15 .* version 3\.9\.2\. .*python\.org/);
   }
   assert.match(stop("tests/run", { node: "echo v20.19.0" }), /Node\.js 26 .* version 20\.19\.0\. .*nodejs\.org/);
-  const env = { PATH: pathWith({ gcc: "echo 17", python3: "echo Python 3.15.0", go: "echo go version go1.100" }) };
-  assert.equal(run(join(root, "deploy/check-toolchain"), ["gcc", "python", "go"], { env }).status, 0);
+  const env = {
+    PATH: pathWith({
+      gcc: "echo 17",
+      python3: "echo Python 3.15.0",
+      go: "echo go version go1.100",
+      java: "echo openjdk 25 2025-09-16",
+    }),
+  };
+  const accepted = run(join(root, "deploy/check-toolchain"), ["gcc", "python", "go", "java"], { env });
+  assert.equal(accepted.status, 0, accepted.stderr);
+});
+
+test("a failed installation of the toolchains does not put the current directory on PATH", () => {
+  const env = { PATH: pathWith({ micromamba: "exit 1" }), HOME: workDir };
+  const result = run("bash", ["-c", 'PATH=$(deploy/toolchain):$PATH; echo "$? $PATH"'], { cwd: root, env });
+  assert.match(result.stderr, /micromamba could not install/);
+  assert.match(result.stdout, /^1 \//);
 });
 
 test("both programs and the nodes report the same version", async () => {
