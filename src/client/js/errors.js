@@ -92,10 +92,13 @@ function checkNoOthers(unknown, operation, durations) {
   check(names.length === 0, `unknown option of ${operation}: ${names.join(", ")}`);
 }
 
-/** Makes the reading of a duration without its unit an error, where it would silently give undefined. */
+/** Makes the reading of a duration without its unit an error, unless the program has assigned to that name. */
 function requireUnit(object, name) {
   const get = () => check(false, `there is no property ${name}: use ${name}Secs, which is in seconds`);
-  return Object.defineProperty(object, name, { get });
+  function set(value) {
+    Object.defineProperty(this, name, { value, writable: true, enumerable: true, configurable: true });
+  }
+  return Object.defineProperty(object, name, { get, set, configurable: true });
 }
 
 requireUnit(Retry.prototype, "after");

@@ -131,6 +131,8 @@ test("a handler that uses a duration without its unit keeps its job, and the err
   const job = await queue.getJob("a");
   assert.equal(job.outcome, "acked");
   assert.throws(() => job.duration, { code: Code.INVALID, message: /use durationSecs/ });
+  job.duration = "a program's own text";
+  assert.equal({ ...job }.duration, "a program's own text");
   for (const Verdict of [Retry, Snooze])
     assert.throws(() => new Verdict("busy", { afterSecs: 1 }).after, { code: Code.INVALID, message: /use afterSecs/ });
 });
