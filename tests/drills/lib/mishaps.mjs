@@ -256,8 +256,8 @@ async function unreadLogs() {
 
 // --- Losses ---
 
-const takeSnapshot = (...ids) => Promise.all(ids.map((id) => frozen(id, at(id, `cp -a ${DATA} /root/snapshot`))));
-const rollBack = (...ids) => each(ids, `rm -r ${DATA} && mv /root/snapshot ${DATA}`);
+const takeSnapshot = (...ids) => Promise.all(ids.map((id) => frozen(id, at(id, `cd /root && cp -a ${DATA} snapshot`))));
+const rollBack = (...ids) => each(ids, `rm -r ${DATA} && cd /root && mv snapshot ${DATA}`);
 
 async function oneSnapshot() {
   await install();
