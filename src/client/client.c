@@ -150,9 +150,14 @@ parse_access_key(const char *key, struct client_login *login, struct holdfast_er
         return client_fail(error, HOLDFAST_INVALID,
                            "no access key: set HOLDFAST_ACCESS_KEY or the option "
                            "access_key ('holdfastctl key create' creates a key)");
+    /* The value may be the contents of a file, with a byte order mark and a line break. */
+    key += strncmp(key, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+    key += strspn(key, " \t\r\n");
     size_t id_size = strcspn(key, ":");
     const char *secret = key + id_size + (key[id_size] == ':');
     size_t secret_size = strlen(secret);
+    while (secret_size > 0 && strchr(" \t\r\n", secret[secret_size - 1]) != NULL)
+        secret_size--;
     if (id_size == 0 || id_size >= sizeof login->username || secret_size == 0 ||
         secret_size >= sizeof login->password)
         return client_fail(error, HOLDFAST_INVALID, "the access key must have the form ID:SECRET");

@@ -349,8 +349,10 @@ find_winner(struct race *r, struct bytes *reason)
     struct slice url;
     r->tls = client_tls_new(options->ca, options->pins);
     if (r->tls == NULL) {
-        bytes_printf(reason, "%s: cannot load a PEM certificate",
-                     options->ca != NULL ? options->ca : "the system trust store");
+        bytes_printf(
+            reason,
+            "%s: cannot load a PEM certificate: convert DER or PKCS#12, and save the file as UTF-8",
+            options->ca != NULL ? options->ca : "the system trust store");
         return ST_CORRUPT;
     }
     while (dial_next_url(&at, &url)) /* Bounded by the length of urls. */

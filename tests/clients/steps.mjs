@@ -2,7 +2,7 @@
 // describes the steps.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { mkdtempSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { isDeepStrictEqual } from "node:util";
@@ -432,6 +432,12 @@ export class ScenarioRun {
     const options = { ...(environment ? {} : connection), queue: this.queueName, ...this.#timeouts, ...given };
     const pairs = Object.entries(options).filter(([, value]) => value !== null);
     const [program, ...args] = [...this.language.driver, job, ...pairs.map((pair) => pair.join("="))];
+    if (environment) {
+      // The key and the CA are as an editor on Windows saves them.
+      variables.HOLDFAST_ACCESS_KEY = `\ufeff${variables.HOLDFAST_ACCESS_KEY}\r\n`;
+      variables.HOLDFAST_CA = join(cluster.dir, `${this.queueName}.pem`);
+      writeFileSync(variables.HOLDFAST_CA, `\ufeff${readFileSync(connection.ca, "utf8").replaceAll("\n", "\r\n")}`);
+    }
     const env = { ...process.env, ...(environment ? variables : {}) };
     const child = spawn(program, args, { cwd: cluster.dir, env, stdio: ["ignore", "pipe", "pipe"] });
     const driver = (this.#drivers[source] = { child, events: [], stderr: "" });

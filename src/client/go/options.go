@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"bytes"
 	"context"
 	"crypto/x509"
 	"fmt"
@@ -153,8 +154,11 @@ func (c *config) readURLs() error {
 	return nil
 }
 
+const byteOrderMark = "\ufeff"
+
 func (c *config) readAccessKey() error {
-	c.keyID, c.secret, _ = strings.Cut(orDefault(c.AccessKey, os.Getenv("HOLDFAST_ACCESS_KEY")), ":")
+	key := strings.TrimPrefix(orDefault(c.AccessKey, os.Getenv("HOLDFAST_ACCESS_KEY")), byteOrderMark)
+	c.keyID, c.secret, _ = strings.Cut(strings.Trim(key, " \t\r\n"), ":")
 	if c.keyID == "" || c.secret == "" {
 		return errorf(CodeInvalid, "set Options.AccessKey or HOLDFAST_ACCESS_KEY to an access key of the form ID:SECRET")
 	}
@@ -171,8 +175,8 @@ func (c *config) readCA() error {
 	if err != nil {
 		return errorf(CodeInvalid, "cannot read the CA certificate: %w", err)
 	}
-	if c.roots = x509.NewCertPool(); !c.roots.AppendCertsFromPEM(pem) {
-		return errorf(CodeInvalid, "%s contains no certificate in PEM format", path)
+	if c.roots = x509.NewCertPool(); !c.roots.AppendCertsFromPEM(bytes.TrimPrefix(pem, []byte(byteOrderMark))) {
+		return errorf(CodeInvalid, "%s contains no certificate in PEM format: convert DER or PKCS#12, and save the file as UTF-8", path)
 	}
 	return nil
 }

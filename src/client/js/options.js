@@ -83,7 +83,8 @@ function readUrls(urls) {
 
 function readAccessKey(accessKey) {
   check(accessKey, "no access key: pass accessKey or set HOLDFAST_ACCESS_KEY");
-  const [id, secret] = typeof accessKey === "string" ? accessKey.split(/:(.*)/) : [accessKey.id, accessKey.secret];
+  const text = typeof accessKey === "string" && accessKey.replace(/^\ufeff?[ \t\r\n]*|[ \t\r\n]+$/g, "");
+  const [id, secret] = text === false ? [accessKey.id, accessKey.secret] : text.split(/:(.*)/);
   check(id && secret, "the access key must have the form ID:SECRET");
   return { username: id, password: secret };
 }
@@ -91,11 +92,15 @@ function readAccessKey(accessKey) {
 function readCa(ca) {
   if (typeof ca !== "string" || ca.includes("-----BEGIN")) return ca;
   if (ca === "") return undefined;
+  let pem;
   try {
-    return readFileSync(ca);
+    pem = readFileSync(ca);
   } catch (cause) {
     throw new HoldfastError(Code.INVALID, `cannot read the CA certificate: ${cause.message}`, { cause });
   }
+  const remedy = "convert DER or PKCS#12, and save the file as UTF-8";
+  check(pem.includes("-----BEGIN"), `${ca} contains no certificate in PEM format: ${remedy}`);
+  return pem;
 }
 
 module.exports = { readOptions };

@@ -101,7 +101,7 @@ def read_options(urls: str | Sequence[str] | None, given: ClientOptions) -> Opti
 
 def _read_access(urls: str | Sequence[str] | None, key: str | None, ca: str | os.PathLike[str] | None) -> Access:
     addresses = _parse_urls(urls or os.environ.get("HOLDFAST_URL", ""))
-    key = (key or os.environ.get("HOLDFAST_ACCESS_KEY", "")).strip(" \t\r\n")
+    key = (key or os.environ.get("HOLDFAST_ACCESS_KEY", "")).removeprefix("\ufeff").strip(" \t\r\n")
     check(key, "no access key: pass access_key or set HOLDFAST_ACCESS_KEY")
     check(all(key.partition(":")), "the access key must have the form ID:SECRET")
     return Access(addresses, key, _read_ca(ca or os.environ.get("HOLDFAST_CA")))

@@ -30,7 +30,10 @@ class Tls:
         try:
             self.context = ssl.create_default_context(cadata=ca)
         except (ssl.SSLError, ValueError) as cause:
-            raise HoldfastError(Code.INVALID, f"the CA file has no valid PEM certificate: {cause}") from cause
+            remedy = "convert DER or PKCS#12, and save the file as UTF-8"
+            raise HoldfastError(
+                Code.INVALID, f"the CA file has no valid PEM certificate ({remedy}): {cause}"
+            ) from cause
         # The latest session with each host, and the certificate that was verified for the session.
         self._sessions: dict[str | None, tuple[ssl.SSLSession, dict[str, Any]]] = {}
         find_session = self._find_session
