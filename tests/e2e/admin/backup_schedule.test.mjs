@@ -95,6 +95,12 @@ test("an attempt with a broken configuration makes the cluster expect backups", 
 
 for (const [name, settings, error] of [
   ["a misspelled setting", () => "BACKUP_COMAND=age", /no setting BACKUP_COMAND/],
+  [
+    "a wrong value in a file from Windows",
+    () => "\ufeffBACKUP_KEEP=1\r\n\r\nBACKUP_WITH_ARCHIVE=maybe\r\n",
+    /^[^\n]* is 'maybe', but/,
+  ],
+  ["a file in UTF-16", () => Buffer.from("\ufeffBACKUP_KEEP=1\r\n", "utf16le"), /save the file as UTF-8/],
   ["a command in double quotes", () => 'BACKUP_COMMAND="cat >$BACKUP_FILE"', /single quotes/],
   ["a node that is down", () => "BACKUP_OPTIONS='--socket /nonexistent'", /nonexistent/],
   ["a missing directory", () => "BACKUP_DIR+=/new", /does not exist/],
