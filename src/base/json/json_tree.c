@@ -67,8 +67,11 @@ static bool
 add(struct builder *b, enum json_type type, struct slice text)
 {
     struct json_node *node = b->root;
-    if (b->values_left == 0 || b->depth == JSON_DEPTH_MAX)
-        return fail(b, "there are too many values, or they are nested too deeply");
+    static_assert(JSON_DEPTH_MAX == 32, "the message states the limit");
+    if (b->depth == JSON_DEPTH_MAX)
+        return fail(b, "the JSON is nested too deeply: the limit is 32 levels");
+    if (b->values_left == 0)
+        return fail(b, "there are too many values");
     b->values_left--;
     if (b->depth > 0) {
         struct json_node *parent = b->open[b->depth - 1];

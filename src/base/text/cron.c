@@ -388,6 +388,24 @@ unwrap(struct slice text)
     return slice_after(slice_of(text.data, text.size - 1), strlen("cron("));
 }
 
+/* Returns true for TZ=ZONE, CRON_TZ=ZONE and a name such as Europe/Berlin. If the word is_extra,
+ * which means that it follows a complete expression, also for UTC or an abbreviation such as CET. */
+static bool
+is_time_zone(struct slice word, bool is_extra)
+{
+    struct slice city = {0}, area = word;
+    uint32_t value;
+    if (slice_contains(word, slice_from_text("TZ=")))
+        return true;
+    if (!ascii_is_alnum(word.data[0]) || ascii_is_digit(word.data[0]))
+        return false;
+    if (cut(&area, '/', &city))
+        return city.size > 2 && !ascii_is_digit(city.data[0]);
+    return is_extra && !parse_value(&fields[CRON_WEEKDAY], word, &value) &&
+           (slice_begins_with(word, "UTC") || slice_begins_with(word, "GMT") ||
+            (word.size <= 4 && word.data[word.size - 1] == 'T'));
+}
+
 /* Stores one word for each field. *ret_is_unix is true for five fields without a question mark. */
 static enum status
 split_fields(struct slice text,
@@ -396,6 +414,13 @@ split_fields(struct slice text,
              struct bytes *error)
 {
     size_t count = split_words(unwrap(text), words);
+    for (size_t i = 0; i < count && i < WORDS_MAX; i++) {
+        if (is_time_zone(words[i], i >= 5 || words[0].data[0] == '@'))
+            return reject(text,
+                          "contains a time zone: remove it, and give a name such as Europe/Berlin "
+                          "with --time-zone, or with time-zone in JSON",
+                          error);
+    }
     for (size_t i = 0; count == 1 && i < sizeof(macros) / sizeof(macros[0]); i++) {
         if (slice_equal_text(words[0], macros[i].name))
             count = split_words(slice_from_text(macros[i].text), words);

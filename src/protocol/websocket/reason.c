@@ -2,6 +2,7 @@
  * people and may change. Programs should use the code. */
 #include "protocol/websocket/reason.h"
 
+#include "base/json/json.h"
 #include "base/text/calendar.h"
 #include "protocol/websocket/reply.h"
 
@@ -65,6 +66,12 @@ reason_put(const struct request *request, struct bytes *out)
         if (reply->number != 0)
             bytes_put_text(out, "The binary message is not a valid batch for this role, or it has "
                                 "more than 1024 entries or 256 KiB.");
+        else
+            bytes_printf(
+                out,
+                "Invalid json. A request is an object without duplicate fields, and has at "
+                "most %d fields and %d levels of nesting.",
+                JSON_MEMBERS_MAX, JSON_DEPTH_MAX);
         break;
     case FAILURE_COMMAND:
         if (reply->number != 0)

@@ -123,8 +123,10 @@ fail_unknown(struct item *item, const struct command_def *def, const char *const
 static bool
 check_scalar(struct item *item, const struct json_node *node)
 {
+    bool is_boolean = node->type == JSON_TRUE || node->type == JSON_FALSE;
     return node->type == JSON_STRING || node->type == JSON_NUMBER ||
-           item_fail(item, EXIT_USAGE, "the value must be a string or a number");
+           item_fail(item, EXIT_USAGE, "the value must be a string or a number%s",
+                     is_boolean ? ": for true or false, write \"yes\" or \"no\"" : "");
 }
 
 static bool
