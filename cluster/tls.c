@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "base/tls/cert.h"
+#include "base/tls/pem_fault.h"
 #include "base/user/owner.h"
 
 #include <openssl/err.h>
@@ -53,6 +54,20 @@ format_error(char why[TLS_REASON_MAX], const char *what, const char *file)
         reason = strerror(ERR_GET_REASON(code));
     snprintf(why, TLS_REASON_MAX, "%s %.80s%s%.40s", what, file, reason == NULL ? "" : ": ",
              reason == NULL ? "" : reason);
+    ERR_clear_error();
+    return ST_INVALID;
+}
+
+/* Works like format_error() for a file that cannot be loaded, but names a wrong format. */
+static enum status
+format_file_error(char why[TLS_REASON_MAX], const char *what, const char *file, bool is_key)
+{
+    const char *fault = pem_find_fault(file, is_key);
+    if (fault == NULL)
+        return format_error(why, what, file);
+    /* The cause is complete, so the path gets the remaining space. */
+    int room = TLS_REASON_MAX - (int)(strlen(what) + strlen(fault) + sizeof " : ");
+    snprintf(why, TLS_REASON_MAX, "%s %.*s: %s", what, room, file, fault);
     ERR_clear_error();
     return ST_INVALID;
 }
@@ -141,12 +156,12 @@ load(const struct cluster_tls *t,
     if (context == NULL) {
         status = format_error(reason, "out of memory for", "a TLS context");
     } else if (SSL_CTX_load_verify_locations(context, t->ca_file, NULL) != 1) {
-        status = format_error(reason, "cannot use CA file", t->ca_file);
+        status = format_file_error(reason, "cannot use CA file", t->ca_file, false);
     } else if (SSL_CTX_use_certificate_chain_file(context, t->cert_file) != 1) {
-        status = format_error(reason, "cannot use certificate", t->cert_file);
+        status = format_file_error(reason, "cannot use certificate", t->cert_file, false);
     } else if (SSL_CTX_use_PrivateKey_file(context, t->key_file, SSL_FILETYPE_PEM) != 1 ||
                SSL_CTX_check_private_key(context) != 1) {
-        status = format_error(reason, "cannot use key", t->key_file);
+        status = format_file_error(reason, "cannot use key", t->key_file, true);
     } else if (cert = SSL_CTX_get0_certificate(context),
                !is_node_certificate(cert, t->id, XKU_SSL_SERVER | XKU_SSL_CLIENT)) {
         status = format_error(

@@ -26,9 +26,12 @@ src_base_libbase_a_SOURCES = \
 	src/base/recent_min.h \
 	src/base/reserved_name.h \
 	src/base/status.c src/base/status.h \
+	src/base/text_file.c src/base/text_file.h \
 	src/base/process/thread.c src/base/process/thread.h \
+	src/base/tls/pem_fault.c src/base/tls/pem_fault.h \
 	src/base/tls/tls_pace.c src/base/tls/tls_pace.h \
 	src/base/user/owner.c src/base/user/owner.h \
+	src/base/user/secret.c src/base/user/secret.h \
 	src/base/uuid.c src/base/uuid.h \
 	src/base/version.c src/base/version.h \
 	src/base/container/heap.c src/base/container/heap.h \

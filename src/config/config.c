@@ -5,12 +5,14 @@
  * key determines its value, and later sources are ignored for that key. */
 #include "config/config.h"
 
-#include "base/file.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/text/key_token.h"
 #include "base/text/printable.h"
 #include "base/text/quantity.h"
+#include "base/text/split.h"
+#include "base/text_file.h"
+#include "base/user/secret.h"
 #include "cluster/address.h"
 #include "config/keys.h"
 #include "protocol/websocket/handshake.h"
@@ -28,6 +30,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#define FILE_MAX_BYTES         (1u << 20)
 #define LINE_MAX_BYTES         190 /* inih truncates lines at 200 bytes. */
 #define WHITESPACE             " \t\n\r\v\f"
 #define VARIABLE_BYTES         64 /* The buffer size for the name of an environment variable. */
@@ -54,7 +57,7 @@ static const struct key KEYS[] = {
 struct reading {
     bool lacks_file; /* True if the file of a secret could not be read. */
     struct config *config;
-    FILE *file;
+    struct slice rest;        /* The lines of the file that inih has not read yet. */
     int line;                 /* The number of the line that was read last. */
     int bad_line;             /* The number of the line with the first error. */
     char what[400];           /* The message for the first invalid key, value or section. */
@@ -221,30 +224,23 @@ config_parse_access_key(const char *text, struct slice *ret_id, struct slice *re
     return key_token_is_valid(*ret_id, LIMIT_ACCESS_ID_BYTES) && key_secret_is_valid(*ret_secret);
 }
 
-/* Returns true if secret looks like the text of an example or an unexpanded template. */
-static bool
-is_placeholder(const char *secret)
-{
-    static const char *const words[] = {"changeme",   "change-me",  "change_me",  "replaceme",
-                                        "replace-me", "replace_me", "placeholder"};
-    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
-        if (strcasestr(secret, words[i]) != NULL)
-            return true;
-    return secret[0] == '<' || strncmp(secret, "${", 2) == 0 || strncmp(secret, "{{", 2) == 0;
-}
-
 /* Returns the reason why value is not valid for a secret key, or NULL if it is valid. */
 static const char *
-find_secret_error(const struct reading *r, const struct key *key, const char *value)
+find_secret_error(const struct reading *r, const struct key *key, const char *value, bool is_line)
 {
-    struct slice id, secret;
-    if (value[0] == '\0' || strlen(value) > SECRET_MAX_BYTES || strchr(value, '\n') != NULL)
+    struct slice id, secret = slice_from_text(value);
+    if (secret.size == 0 || secret.size > SECRET_MAX_BYTES || strchr(value, '\n') != NULL)
         return "expected one line of 1 to 160 bytes";
-    if (!r->allows_weak_secrets && is_placeholder(value))
-        return "the secret is a placeholder: generate one with 'openssl rand -hex 16'";
-    if (key->type != KEY_ACCESS_KEY)
-        return NULL;
-    if (!config_parse_access_key(value, &id, &secret))
+    bool is_pair = key->type == KEY_ACCESS_KEY && config_parse_access_key(value, &id, &secret);
+    const char *error =
+        secret_find_error(is_pair ? secret : slice_from_text(value), r->allows_weak_secrets);
+    /* A cluster can never change its token, so a secret's file or a variable must be able to state
+     * any token. main() judges those only for a node without data. */
+    if (key->type == KEY_SECRET)
+        return is_line ? error : NULL;
+    if (error != NULL)
+        return error;
+    if (!is_pair)
         return KEY_PAIR_RULE;
     if (!r->allows_weak_secrets && secret.size < ADMIN_SECRET_MIN_BYTES)
         return "the secret has fewer than 16 characters: generate one with 'openssl "
@@ -258,15 +254,19 @@ text_field(struct config *c, const struct key *key)
     return (char **)(void *)((char *)c + key->offset);
 }
 
-/* Sets a secret key. An error message begins with `origin` and omits the value. */
+/* Sets a secret key. An error message begins with `origin` and omits the value. is_line is true if
+ * the value stands in the configuration file itself. */
 static bool
-set_secret(struct reading *r, const struct key *key, const char *origin, const char *value)
+set_secret(
+    struct reading *r, const struct key *key, const char *origin, const char *value, bool is_line)
 {
-    const char *error = find_secret_error(r, key, value);
-    if (error != NULL)
-        return fail(r, "%s: %s", origin, error);
-    *text_field(r->config, key) = mem_copy_text(value);
-    return true;
+    struct slice text = slice_from_text(value);
+    if (key->type == KEY_ACCESS_KEY)
+        text = secret_unwrap(text);
+    char *secret = memcpy(mem_calloc(1, text.size + 1), text.data, text.size);
+    *text_field(r->config, key) = secret;
+    const char *error = find_secret_error(r, key, secret, is_line);
+    return error == NULL || fail(r, "%s: %s", origin, error);
 }
 
 /* Handles a key such as cluster-token-file. Reads the file at path, and uses its
@@ -276,22 +276,13 @@ set_secret_file(struct reading *r, const struct key *file_key, const char *path)
 {
     struct bytes text = {.is_secret = true};
     char origin[256];
-    bool is_valid = false;
-    /* A value that is not an absolute path may be the secret itself, under the wrong key. */
-    bool is_shown = path[0] == '/' || r->source == SOURCE_PROGRAM;
-    (void)snprintf(origin, sizeof origin, "%s%s%s", file_key->name, is_shown ? ": " : "",
-                   is_shown ? path : "");
+    (void)snprintf(origin, sizeof origin, "%s: %s", file_key->name, secret_shown_path(path));
     *text_field(r->config, file_key) = mem_copy_text(path);
-    enum status st = file_read(path, 4096, &text);
-    int error = st == ST_RANGE ? EFBIG : errno;
-    bytes_put_u8(&text, 0);
-    r->lacks_file |= st == ST_NOTFOUND || st == ST_IO;
-    if (st != ST_OK)
-        (void)fail(r, "%s: %s", origin, strerror(error));
-    else if (strlen((char *)text.data) != text.size - 1)
-        (void)fail(r, "%s: the file contains a NUL byte", origin);
-    else
-        is_valid = set_secret(r, file_key - 1, origin, trim((char *)text.data));
+    enum status st = text_file_read(path, 4096, &text);
+    r->lacks_file |= st == ST_IO;
+    bool is_valid = st == ST_OK
+                        ? set_secret(r, file_key - 1, origin, trim((char *)text.data), false)
+                        : fail(r, "%s: %s", origin, text_file_error(st));
     bytes_fini(&text);
     return is_valid;
 }
@@ -326,7 +317,7 @@ set_key(struct reading *r, const struct key *key, const char *value)
     case KEY_SECRET:
     case KEY_ACCESS_KEY:
         mem_free_secret(scratch);
-        return set_secret(r, key, key->name, value);
+        return set_secret(r, key, key->name, value, r->source == SOURCE_FILE);
     case KEY_SECRET_FILE:
         mem_free(scratch);
         return set_secret_file(r, key, value);
@@ -439,6 +430,18 @@ check_single_key(struct reading *r, const char *name, const char *value)
     return true;
 }
 
+/* Rejects a secret that stands in place of a path. Errors, log lines and the listing would show it. */
+static bool
+check_not_secret(struct reading *r, const struct key *key, const char *value)
+{
+    struct slice id, secret;
+    bool is_key = key->offset == offsetof(struct config, one_time_key_file) &&
+                  config_parse_access_key(value, &id, &secret);
+    return !(is_key || secret_is_pem(value)) ||
+           fail(r, "%s: the value is the contents of a file: save it in one, and give its path",
+                key->name);
+}
+
 /* Sets a key or a queue setting, unless a source of higher precedence has set it. */
 static bool
 set_value(struct reading *r, const char *name, const char *value)
@@ -461,10 +464,28 @@ set_value(struct reading *r, const char *name, const char *value)
             return fail(r, "%s is set more than once", KEYS[row].name);
         r->key_sources[row] = r->source;
         bool is_secret = KEYS[i].type == KEY_SECRET || KEYS[i].type == KEY_ACCESS_KEY;
+        if (!is_secret && !check_not_secret(r, &KEYS[i], value))
+            return false;
         bytes_printf(&r->config->listing, "%s = %s\n", name, is_secret ? "(hidden)" : value);
         return set_key(r, &KEYS[i], value);
     }
     return set_setting(r, name, value);
+}
+
+/* Rejects quotes and a comment instead of removing them, because a running node may have them in
+ * its data directory's name or its token. The message omits the line, which may have a secret. */
+static bool
+check_plain(struct reading *r, const char *name, const char *value)
+{
+    struct slice text = slice_from_text(value);
+    bool is_token = strcmp(name, "cluster-token") == 0;
+    const char *other = is_token ? "a cluster already has this token, use cluster-token-file"
+                                 : "the value really has this form, use its environment variable";
+    if (secret_begins_with_quote(text))
+        return fail(r, "the value is in quotes: remove them. If %s", other);
+    if (value[0] == '#' || secret_has_comment(text))
+        return fail(r, "a # comment follows the value: move it to its own line. If %s", other);
+    return true;
 }
 
 static int
@@ -474,7 +495,8 @@ line_cb(void *ctx, const char *section, const char *name, const char *value)
     if (section[0] != '\0')
         return fail(r, "section '[%s]': sections are not supported", section);
     value = value == NULL ? "" : value;
-    return check_single_key(r, name, value) && set_value(r, name, value);
+    return check_single_key(r, name, value) && check_plain(r, name, value) &&
+           set_value(r, name, value);
 }
 
 static void
@@ -495,8 +517,11 @@ read_variable(struct reading *r, const char *key, char *error, size_t error_size
         return ST_OK;
     char *copy = mem_copy_text(text);
     const char *value = trim(copy);
-    bool is_valid =
-        value[0] == '\0' || (check_single_key(r, key, value) && set_value(r, key, value));
+    /* Docker's --env-file and a list in a Compose file keep the quotes around a value. */
+    bool has_quotes = secret_is_quoted(slice_from_text(value)) && strcmp(key, "cluster-token") != 0;
+    bool is_valid = has_quotes ? fail(r, "the value is in quotes: remove them")
+                               : value[0] == '\0' ||
+                                     (check_single_key(r, key, value) && set_value(r, key, value));
     mem_free_secret(copy);
     if (!is_valid)
         (void)snprintf(error, error_size, "%s: %s", name, r->what);
@@ -534,25 +559,17 @@ check_required(const struct reading *r, char *error, size_t error_size)
 }
 
 /* Finds the first line that inih would silently truncate because it is too long or
- * contains a NUL. Returns an error text and sets ret_line, or rewinds the file and
- * returns NULL. */
+ * contains a NUL. Returns an error text and sets ret_line, or returns NULL. */
 static const char *
-find_truncated_line(FILE *f, unsigned *ret_line)
+find_truncated_line(struct slice text, unsigned *ret_line)
 {
-    unsigned width = 0;
-    int ch;
-    *ret_line = 1;
-    while ((ch = fgetc(f)) != EOF) {
-        if (ch == '\n') {
-            ++*ret_line;
-            width = 0;
-        } else if (ch == '\0') {
-            return "the line contains a NUL byte";
-        } else if (++width > LINE_MAX_BYTES) {
+    for (*ret_line = 1; text.size > 0; ++*ret_line) {
+        struct slice line = split_next(&text, '\n');
+        if (memchr(line.data, 0, line.size) != NULL)
+            return "the line " TEXT_FILE_NUL_RULE;
+        if (line.size > LINE_MAX_BYTES)
             return "the line is too long (split a long list by repeating its key)";
-        }
     }
-    rewind(f);
     return NULL;
 }
 
@@ -566,8 +583,10 @@ next_line(char *line, int size, void *ctx)
 {
     struct reading *r = ctx;
     r->line++;
-    if (fgets(line, size, r->file) == NULL)
+    if (r->rest.size == 0)
         return NULL;
+    struct slice text = split_next(&r->rest, '\n');
+    (void)snprintf(line, (size_t)size, "%.*s", (int)text.size, (const char *)text.data);
     const char *start = line + strspn(line, WHITESPACE);
     return memmove(line, start, strlen(start) + 1);
 }
@@ -575,16 +594,19 @@ next_line(char *line, int size, void *ctx)
 static enum status
 read_file(struct reading *r, const char *path, char *error, size_t error_size)
 {
-    r->source = SOURCE_FILE;
-    r->file = fopen(path, "re");
-    if (r->file == NULL) {
-        (void)snprintf(error, error_size, "%s: %s", path, strerror(errno));
-        return ST_NOTFOUND;
+    struct bytes text = {.is_secret = true};
+    enum status st = text_file_read(path, FILE_MAX_BYTES, &text);
+    if (st != ST_OK && st != ST_INVALID) {
+        (void)snprintf(error, error_size, "%s: %s", path, text_file_error(st));
+        bytes_fini(&text);
+        return st == ST_IO ? ST_NOTFOUND : ST_INVALID;
     }
+    r->source = SOURCE_FILE;
+    r->rest = slice_of(text.data, text.size);
     unsigned line;
-    const char *cut = find_truncated_line(r->file, &line);
+    const char *cut = find_truncated_line(r->rest, &line);
     int bad_line = cut != NULL ? 0 : ini_parse_stream(next_line, r, line_cb, r);
-    (void)fclose(r->file);
+    bytes_fini(&text);
     if (cut != NULL)
         (void)snprintf(error, error_size, "%s:%u: %s", path, line, cut);
     else if (bad_line != 0)
@@ -871,6 +893,8 @@ config_complete(struct config *c, char *error, size_t error_size)
     set_default(&c->queue_domain, "");
     complete_cluster_name(c);
     set_default(&c->allowed_origins, "");
+    for (char *at = c->allowed_origins; (at = strpbrk(at, ",\t\r\n")) != NULL;)
+        *at = ' ';
     set_default(&c->sqs_cors_origin, "");
     set_default(&c->log_file, "");
     for (const struct key *key = KEYS; key < KEYS + KEY_COUNT; key++)

@@ -4,9 +4,10 @@
 #include "offline/join.h"
 
 #include "base/exit_code.h"
-#include "base/file.h"
 #include "base/json/json.h"
 #include "base/text/text.h"
+#include "base/text_file.h"
+#include "base/user/secret.h"
 #include "offline/check_user.h"
 #include "offline/data.h"
 #include "offline/init.h"
@@ -84,8 +85,9 @@ check_names(const struct json_object *o, const struct config *c)
         code = fail("%s: node-id is %llu, but the invitation is for node %lld", c->file,
                     (unsigned long long)c->node_id, (long long)id);
     else if (strcmp((const char *)token.data, c->cluster_token) != 0)
-        code = fail("%s: cluster-token does not match the invitation; set:\ncluster-token = %s",
-                    c->file, (const char *)token.data);
+        code = fail("%s: cluster-token does not match the invitation: set it to the invitation's "
+                    "cluster_token",
+                    c->file);
     bytes_fini(&token);
     return code;
 }
@@ -175,11 +177,11 @@ join_cluster(const struct config *c, const char *invite, bool is_json)
     struct bytes text = {0};
     int code = EXIT_DONE;
     if (invite != NULL) {
-        enum status st = file_read(invite, INVITE_BYTES_MAX, &text);
+        enum status st = text_file_read(invite, INVITE_BYTES_MAX, &text);
         if (st != ST_OK)
-            code = fail("%s: %s", invite,
+            code = fail("%s: %s", secret_shown_path(invite),
                         st == ST_RANGE ? "the file is too large to be an invitation"
-                                       : strerror(errno));
+                                       : text_file_error(st));
         else
             code = use_invite(c, slice_of(text.data, text.size));
         bytes_fini(&text);

@@ -5,7 +5,9 @@
 #include "base/file.h"
 #include "base/mem.h"
 #include "base/text/key_token.h"
+#include "base/text_file.h"
 #include "base/tls/cert.h"
+#include "base/user/secret.h"
 #include "net/socket.h"
 #include "raft/offline/init.h"
 
@@ -324,6 +326,9 @@ take_key_options(struct dev *d)
         size_t id_size = strcspn(option, ":");
         if (!read_key("--key", option, d->keys[i]))
             return false;
+        const char *error = secret_find_error(slice_from_text(option + id_size + 1), true);
+        if (error != NULL)
+            return dev_fail("--key: %s", error);
         for (size_t other = 0; other < i; other++)
             if (strncmp(d->keys[other], option, id_size + 1) == 0)
                 return dev_fail("--key: the id '%.*s' occurs twice: give each key its own id",
@@ -342,17 +347,16 @@ static bool
 complete_key(struct dev *d, bool is_new)
 {
     char path[DEV_PATH_BYTES];
-    char reason[CERT_REASON_MAX];
     char line[sizeof d->key + 1];
-    char *text = NULL;
     if (d->config->initial_admin_key != NULL)
         (void)snprintf(d->key, sizeof d->key, "%s", d->config->initial_admin_key);
     if (d->key[0] == '\0' && has_file(d, "access-key")) {
-        if (cert_read_file(path_of(d, "access-key", path), reason, &text) != ST_OK)
-            return dev_fail("%s", reason);
-        text[strcspn(text, "\r\n")] = '\0';
-        bool is_valid = read_key(path, text, d->key);
-        mem_free_secret(text);
+        struct bytes text = {.is_secret = true};
+        enum status st = text_file_read(path_of(d, "access-key", path), PATH_MAX, &text);
+        text.data[strcspn((const char *)text.data, "\n")] = '\0';
+        bool is_valid = st == ST_OK ? read_key(path, (const char *)text.data, d->key)
+                                    : dev_fail("%s: %s", path, text_file_error(st));
+        bytes_fini(&text);
         return is_valid;
     }
     if (d->key[0] == '\0') {

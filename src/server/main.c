@@ -26,11 +26,13 @@
 #include "backup/verify.h"
 #include "base/assert_hook.h"
 #include "base/container/map.h"
+#include "base/file.h"
 #include "base/log.h"
 #include "base/log_relay.h"
 #include "base/mem.h"
 #include "base/process/crash_log.h"
 #include "base/text/quantity.h"
+#include "base/user/secret.h"
 #include "base/version.h"
 #include "metrics/process.h"
 #include "offline/check_config.h"
@@ -403,6 +405,21 @@ print_openapi(void)
     return is_complete ? 0 : 1;
 }
 
+/* Judges a token that config_read() has taken as it is. A cluster can never change its token, so a
+ * node that has data or joins a cluster keeps any. */
+static enum status
+check_new_token(const struct config *c, char *error, size_t error_size)
+{
+    const char *mistake = secret_find_error(slice_from_text(c->cluster_token), false);
+    if (mistake == NULL || !file_is_empty_dir(c->data_dir))
+        return ST_OK;
+    (void)snprintf(error, error_size,
+                   "%s: cluster-token: %s. If a cluster already has this token, use 'holdfastctl "
+                   "cluster join'",
+                   c->file, mistake);
+    return ST_INVALID;
+}
+
 int
 main(int argc, char **argv)
 {
@@ -427,6 +444,8 @@ main(int argc, char **argv)
     umask(077);
     enum status st =
         arguments.config != NULL ? config_read(arguments.config, error, sizeof error, &c) : ST_OK;
+    if (c != NULL && !arguments.is_join && (st = check_new_token(c, error, sizeof error)) != ST_OK)
+        config_free(c);
     if (st != ST_OK) {
         if (is_unconfigured(arguments.config))
             (void)snprintf(error + strlen(error), sizeof error - strlen(error), ". " SETUP_HINT);

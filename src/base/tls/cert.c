@@ -2,8 +2,9 @@
  * memory. */
 #include "base/tls/cert.h"
 
-#include "base/file.h"
 #include "base/mem.h"
+#include "base/text_file.h"
+#include "base/tls/pem_fault.h"
 
 #include <openssl/ec.h>
 #include <openssl/err.h>
@@ -57,11 +58,14 @@ read_ca(struct maker *m, const char *cert_pem, const char *key_pem)
     BIO *key = BIO_new_mem_buf(key_pem, -1);
     enum status st = ST_OK;
     m->ca = PEM_read_bio_X509(cert, NULL, cert_no_password_cb, NULL);
-    m->ca_key = PEM_read_bio_PrivateKey(key, NULL, cert_no_password_cb, NULL);
+    if (!pem_is_encrypted(key_pem))
+        m->ca_key = PEM_read_bio_PrivateKey(key, NULL, cert_no_password_cb, NULL);
     if (m->ca == NULL)
         st = set_error(m->reason, "the CA's certificate cannot be read");
+    else if (pem_is_encrypted(key_pem))
+        st = set_error(m->reason, "the CA's key is encrypted ('openssl pkey' decrypts it)");
     else if (m->ca_key == NULL)
-        st = set_error(m->reason, "the CA's key cannot be read, or is encrypted");
+        st = set_error(m->reason, "the CA's key cannot be read");
     else if (X509_check_ca(m->ca) != 1)
         st = set_error(m->reason,
                        "the certificate is not a CA certificate, so it cannot sign others");
@@ -339,14 +343,14 @@ enum status
 cert_read_file(const char *path, char reason[CERT_REASON_MAX], char **ret_text)
 {
     struct bytes text = {0};
-    enum status st = file_read(path, FILE_BYTES_MAX, &text);
+    enum status st = text_file_read(path, FILE_BYTES_MAX, &text);
     if (st != ST_OK) {
+        const char *fault = st == ST_INVALID ? pem_find_fault(path, false) : NULL;
         (void)snprintf(reason, CERT_REASON_MAX, "%.180s: %s", path,
-                       strerror(st == ST_RANGE ? EFBIG : errno));
+                       fault != NULL ? fault : text_file_error(st));
         bytes_fini(&text);
         return ST_IO;
     }
-    bytes_put_u8(&text, 0);
     *ret_text = (char *)text.data;
     return ST_OK;
 }

@@ -2,6 +2,8 @@
 #include "ctl/cli/exit.h"
 
 #include "base/text/text.h"
+#include "base/text_file.h"
+#include "base/user/secret.h"
 #include "client/wsclient.h"
 #include "ctl/cli/answer.h"
 
@@ -97,6 +99,25 @@ ctl_check_file(const struct options *o, const char *path)
     if (fd >= 0)
         (void)close(fd);
     return CTL_DONE;
+}
+
+enum ctl_exit
+ctl_fail_secret_file(const struct options *o,
+                     const char *what,
+                     const char *path,
+                     enum status status)
+{
+    const char *shown = secret_shown_path(path);
+    return ctl_fail(o, status == ST_IO ? exit_of_errno(errno) : CTL_FAILED, "%s%s%s: %s",
+                    shown == path ? "" : what, shown == path ? "" : " ", shown,
+                    text_file_error(status));
+}
+
+enum ctl_exit
+ctl_check_secret_file(const struct options *o, const char *what, const char *path)
+{
+    return path == NULL || access(path, R_OK) == 0 ? CTL_DONE
+                                                   : ctl_fail_secret_file(o, what, path, ST_IO);
 }
 
 enum ctl_exit

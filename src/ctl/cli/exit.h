@@ -22,6 +22,15 @@ enum ctl_exit ctl_fail_file(const struct options *o, const char *path);
 /* Returns CTL_DONE if path is NULL or a readable file. On failure, prints an error and
  * returns the exit code. */
 enum ctl_exit ctl_check_file(const struct options *o, const char *path) MUST_USE;
+/* Reports the failure `status` of text_file_read() for a file with a secret. If `path` could be the
+ * secret itself, the message has `what` instead, such as "--key-file". */
+enum ctl_exit ctl_fail_secret_file(const struct options *o,
+                                   const char *what,
+                                   const char *path,
+                                   enum status status);
+/* Works like ctl_check_file(), with the message of ctl_fail_secret_file(). */
+enum ctl_exit
+ctl_check_secret_file(const struct options *o, const char *what, const char *path) MUST_USE;
 /* Prints the code and reason from a queue's error reply, and returns the exit code. */
 enum ctl_exit ctl_fail_refused(const struct options *o, const struct json_object *reply);
 

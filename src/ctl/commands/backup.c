@@ -433,6 +433,11 @@ backup_to_stdout(const struct options *o)
         return ctl_fail(o, CTL_USAGE,
                         "'backup -' writes binary data to standard output: redirect it "
                         "to a file or a pipe, and do not use --json");
+    struct stat output;
+    if (fstat(d.fd, &output) == 0 && S_ISREG(output.st_mode) && fchmod(d.fd, 0600) != 0 &&
+        (output.st_mode & 077) != 0)
+        ctl_note(o, "warning: other users may read the backup, because its mode cannot be set: %s",
+                 strerror(errno));
     bool is_part = o->queue != NULL || o->has_no_secrets;
     enum ctl_exit code = is_part ? copy_filtered(&d) : copy_stream(&d);
     download_fini(&d);

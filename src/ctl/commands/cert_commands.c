@@ -128,7 +128,7 @@ make_signed(const struct options *o, struct cert_request *r, const char *name)
     if (code == CTL_DONE)
         code = ctl_check_file(o, o->ca_cert);
     if (code == CTL_DONE)
-        code = ctl_check_file(o, o->ca_key);
+        code = ctl_check_secret_file(o, "--ca-key", o->ca_key);
     if (code == CTL_DONE && (cert_read_file(o->ca_cert, reason, &ca_cert) != ST_OK ||
                              cert_read_file(o->ca_key, reason, &ca_key) != ST_OK))
         code = ctl_fail(o, CTL_FAILED, "%s", reason);

@@ -262,7 +262,7 @@ add_certificate(const struct options *o, const char *id, struct control_reply *i
     /* The node has already validated the id. */
     enum ctl_exit code = ctl_check_file(o, o->ca_cert);
     if (code == CTL_DONE)
-        code = ctl_check_file(o, o->ca_key);
+        code = ctl_check_secret_file(o, "--ca-key", o->ca_key);
     if (code == CTL_DONE)
         code = check_authority(o, invite);
     if (code != CTL_DONE)

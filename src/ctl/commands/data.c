@@ -29,7 +29,7 @@ run_offline(const struct options *o, const char *mode, const char *operand)
         arguments[count++] = "--json";
     enum ctl_exit code = ctl_check_file(o, o->config);
     if (code == CTL_DONE)
-        code = ctl_check_file(o, o->invite);
+        code = ctl_check_secret_file(o, "--invite", o->invite);
     return code == CTL_DONE ? daemon_command(o, arguments) : code;
 }
 

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/text/calendar.h"
 #include "base/text/text.h"
+#include "base/text_file.h"
 #include "base/topic_name.h"
 #include "client/message.h"
 #include "client/publisher.h"
@@ -153,10 +154,16 @@ publish_lines(struct pub *p)
     size_t capacity = 0;
     ssize_t size;
     enum ctl_exit code = CTL_DONE;
-    while (code == CTL_DONE && (size = getline(&line, &capacity, stdin)) >= 0 && !ferror(stdin)) {
-        if (size > 0 && line[size - 1] == '\n')
-            size--;
-        code = publish_body(p, slice_of(line, (size_t)size));
+    while (code == CTL_DONE && (size = getline(&line, &capacity, stdin)) > 0 && !ferror(stdin)) {
+        struct slice body = slice_of(line, (size_t)size);
+        bool has_break = line[size - 1] == '\n';
+        if (p->o->is_binary)
+            body.size -= has_break;
+        else if (!text_file_trim_line(&body, p->count == 0))
+            code = ctl_fail(p->o, CTL_USAGE, "the line " TEXT_FILE_NUL_RULE ", or use --binary");
+        /* An empty file may still have a byte order mark. */
+        if (code == CTL_DONE && (has_break || body.size > 0))
+            code = publish_body(p, body);
     }
     if (code == CTL_DONE && !feof(stdin))
         code = ctl_fail(p->o, CTL_FAILED, "standard input: %s", strerror(errno));

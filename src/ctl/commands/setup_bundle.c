@@ -7,6 +7,7 @@
 #include "base/text/quantity.h"
 #include "base/text/text.h"
 #include "base/tls/cert.h"
+#include "base/tls/pem_fault.h"
 #include "command/table.h"
 #include "ctl/cli/answer.h"
 #include "ctl/commands/setup_config.h"
@@ -330,6 +331,8 @@ setup_verify(const char *pem,
     const char *detail = "";
     if (cert == NULL) {
         problem = "is not in PEM format";
+    } else if (pem_is_encrypted(pem)) {
+        problem = "has an encrypted private key ('openssl pkey' decrypts it)";
     } else if (!has_private_key(cert, pem)) {
         problem = "has no matching, unencrypted private key";
     } else if (X509_cmp_current_time(X509_get0_notAfter(cert)) <= 0) {

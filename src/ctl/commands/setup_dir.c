@@ -9,6 +9,7 @@
 #include "base/json/json.h"
 #include "base/mem.h"
 #include "base/text/text.h"
+#include "base/tls/pem_fault.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
 
@@ -311,6 +312,11 @@ read_part(const struct options *o,
 {
     char file[FILE_NAME_BYTES];
     (void)snprintf(file, sizeof file, "%s.%s", name, extension);
+    char path[PATH_MAX + FILE_NAME_BYTES];
+    (void)snprintf(path, sizeof path, "%s/%s", dir, file);
+    const char *fault = pem_find_fault(path, false);
+    if (fault != NULL)
+        return ctl_fail(o, CTL_FAILED, "%s: %s", path, fault);
     enum ctl_exit code = setup_read(o, dir, file, out);
     if (code == CTL_DONE && (out->size == 0 || !utf8_is_valid(slice_of(out->data, out->size))))
         return ctl_fail(o, CTL_FAILED, "%s/%s is not in PEM format: convert or replace it", dir,

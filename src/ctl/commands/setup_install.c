@@ -15,6 +15,7 @@
 #include "base/file.h"
 #include "base/json/json.h"
 #include "base/now.h"
+#include "base/text_file.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
 #include "ctl/commands/commands.h"
@@ -93,17 +94,20 @@ read_bundle(struct install *in, const char *path)
     struct bytes *text = &in->text;
     in->input = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
     if (in->input == NULL)
-        return ctl_fail_file(in->o, path);
+        return ctl_fail_secret_file(in->o, "the bundle", path, ST_IO);
     if (in->input == stdin)
         path = "the standard input";
     /* A bundle contains no nested object, so it ends with the first line that ends with a brace. */
-    for (int c, last = 0; text->size < SETUP_FILE_BYTES && (c = getc(in->input)) != EOF; last = c) {
+    for (int c, last = 0; text->size < SETUP_FILE_BYTES && (c = getc(in->input)) != EOF;) {
         bytes_put_u8(text, (uint8_t)c);
         if (last == '}' && c == '\n')
             break;
+        last = c == '\r' ? last : c;
     }
     if (ferror(in->input))
         return ctl_fail_file(in->o, path);
+    if (text_file_clean(text) != ST_OK)
+        return ctl_fail(in->o, CTL_FAILED, "%s is not a bundle, or " TEXT_FILE_NUL_RULE, path);
     const char *invalid = bundle_parse(slice_of(text->data, text->size), &in->bundle);
     if (invalid == NULL)
         return CTL_DONE;
@@ -236,7 +240,7 @@ check_sample(const struct install *in)
     if (config.size == 0)
         return CTL_DONE;
     get_config(in, "cluster-token", token);
-    if (strcmp(token, SAMPLE_TOKEN) != 0 || memchr(config.data, '\0', config.size) != NULL)
+    if (strcmp(token, SAMPLE_TOKEN) != 0)
         return ctl_fail(in->o, CTL_EXISTS,
                         "%s/%s is not the sample configuration, and setup does not "
                         "replace it: move it away to set up a new node",

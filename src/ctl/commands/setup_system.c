@@ -3,6 +3,7 @@
 
 #include "base/file.h"
 #include "base/now.h"
+#include "base/text_file.h"
 #include "client/dial.h"
 #include "ctl/cli/exit.h"
 
@@ -48,13 +49,10 @@ setup_read(const struct options *o, const char *dir, const char *name, struct by
     char path[PATH_MAX];
     (void)snprintf(path, sizeof path, "%s/%s", dir, name);
     out->is_secret = true;
-    enum status st = file_read(path, SETUP_FILE_BYTES, out);
-    if (st == ST_RANGE)
-        errno = EFBIG;
-    enum ctl_exit code = st == ST_OK ? CTL_DONE : ctl_fail_file(o, path);
-    bytes_put_u8(out, 0);
-    out->size--;
-    return code;
+    enum status st = text_file_read(path, SETUP_FILE_BYTES, out);
+    return st == ST_OK ? CTL_DONE
+                       : ctl_fail(o, st == ST_IO ? exit_of_errno(errno) : CTL_FAILED, "%s: %s",
+                                  path, text_file_error(st));
 }
 
 enum ctl_exit

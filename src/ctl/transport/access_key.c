@@ -1,7 +1,8 @@
-/* Parses the three formats of an access key. */
+/* Parses the formats of an access key. */
 #include "ctl/transport/access_key.h"
 
-#include "base/file.h"
+#include "base/text_file.h"
+#include "base/user/secret.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
 
@@ -31,7 +32,8 @@ parse_words(const char *text, struct admin_key *key)
         return true;
     }
     const char *printed = strstr(text, "  id ");
-    return printed != NULL && sscanf(printed, " id %128s secret %128s", key->id, key->secret) == 2;
+    return sscanf(printed != NULL ? printed : text, " id %128s secret %128s", key->id,
+                  key->secret) == 2;
 }
 
 bool
@@ -39,7 +41,7 @@ admin_key_parse(struct slice text, struct admin_key *ret_key)
 {
     struct admin_key key = {.id = ""};
     struct bytes string = {.is_secret = true};
-    bytes_put_slice(&string, text);
+    bytes_put_slice(&string, secret_unwrap(text));
     bytes_put_u8(&string, 0);
     bool is_key = parse_json(text, &key) || parse_words((const char *)string.data, &key);
     if (is_key)
@@ -54,10 +56,10 @@ admin_key_read(const struct options *o, const char *path, struct admin_key *ret_
 {
     struct bytes text = {.is_secret = true};
     enum ctl_exit code = CTL_DONE;
-    enum status st = file_read(path, FILE_MAX, &text);
-    if (st == ST_IO)
-        code = ctl_fail_file(o, path);
-    else if (st != ST_OK || !admin_key_parse(slice_of(text.data, text.size), ret_key))
+    enum status st = text_file_read(path, FILE_MAX, &text);
+    if (st != ST_OK)
+        code = ctl_fail_secret_file(o, "--key-file", path, st);
+    else if (!admin_key_parse(slice_of(text.data, text.size), ret_key))
         code = ctl_fail(o, CTL_FAILED,
                         "%s: the file contains no access key: use the output of 'key "
                         "create' or 'key rotate'",

@@ -10,7 +10,8 @@ struct admin_key {
     char secret[129];
 };
 
-/* Parses "ID:SECRET", or the text or JSON output of 'key create' or 'key rotate'.
+/* Parses "ID:SECRET", or the JSON output of 'key create' or 'key rotate', or their text or one of
+ * its lines with the secret.
  * Returns false if text has none of these formats. */
 bool admin_key_parse(struct slice text, struct admin_key *ret_key) MUST_USE;
 /* Reads a key from a file in any format of admin_key_parse(). On failure, prints an

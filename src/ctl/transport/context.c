@@ -5,6 +5,7 @@
 #include "base/file.h"
 #include "base/json/json.h"
 #include "base/text/text.h"
+#include "base/text_file.h"
 #include "client/connect.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
@@ -130,6 +131,8 @@ read_private(const struct options *o, const char *path, struct bytes *out)
         bytes_reserve(out, FILE_MAX);
         ssize_t n = read(fd, out->data, FILE_MAX);
         out->size = n > 0 ? (size_t)n : 0;
+        if (text_file_clean(out) != ST_OK)
+            code = ctl_fail(o, CTL_FAILED, "%s: %s", path, text_file_error(ST_INVALID));
     }
     (void)close(fd);
     return code;
@@ -178,13 +181,11 @@ read_current(char *out, size_t size)
     char path[PATH_MAX];
     out[0] = '\0';
     dir_path("/current", path, sizeof path);
-    FILE *f = path[0] != '\0' ? fopen(path, "re") : NULL;
-    if (f == NULL)
-        return;
-    if (fgets(out, (int)size, f) == NULL)
-        out[0] = '\0';
-    out[strcspn(out, "\n")] = '\0';
-    (void)fclose(f);
+    struct bytes text = {0};
+    if (path[0] != '\0' && text_file_read(path, FILE_MAX, &text) != ST_IO)
+        (void)snprintf(out, size, "%.*s", (int)strcspn((const char *)text.data, "\n"),
+                       (const char *)text.data);
+    bytes_fini(&text);
 }
 
 bool

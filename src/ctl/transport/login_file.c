@@ -109,8 +109,8 @@ static enum ctl_exit
 read_file(const struct options *o, const char *path, struct bytes *out)
 {
     enum status st = login_read_file(path, out);
-    if (st == ST_IO)
-        return ctl_fail_file(o, path);
+    if (st != ST_OK && st != ST_NOTFOUND)
+        return ctl_fail_secret_file(o, "--login-file", path, st);
     struct bytes reason = {0};
     enum ctl_exit code = CTL_DONE;
     if (st != ST_OK)

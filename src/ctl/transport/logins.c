@@ -1,9 +1,9 @@
 /* Parses credentials files. The text format is first converted to the JSON format. */
 #include "ctl/transport/logins.h"
 
-#include "base/file.h"
 #include "base/text/split.h"
 #include "base/text/text.h"
+#include "base/text_file.h"
 #include "client/fields.h"
 
 #include <string.h>
@@ -63,7 +63,7 @@ next_word(struct slice *rest)
     while (at < end && *at == ' ')
         at++;
     const uint8_t *begin = at;
-    while (at < end && *at != ' ' && *at != '\r')
+    while (at < end && *at != ' ')
         at++;
     *rest = slice_of(at, (size_t)(end - at));
     return slice_of(begin, (size_t)(at - begin));
@@ -114,9 +114,9 @@ login_read_file(const char *path, struct bytes *out)
 {
     struct fields f;
     out->is_secret = true;
-    enum status st = file_read(path, FILE_MAX, out);
+    enum status st = text_file_read(path, FILE_MAX, out);
     if (st != ST_OK)
-        return st == ST_IO ? ST_IO : ST_INVALID;
+        return st;
     struct slice text = slice_of(out->data, out->size);
-    return fields_parse(&f, text) || (utf8_is_valid(text) && read_lines(out)) ? ST_OK : ST_INVALID;
+    return fields_parse(&f, text) || (utf8_is_valid(text) && read_lines(out)) ? ST_OK : ST_NOTFOUND;
 }

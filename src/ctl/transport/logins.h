@@ -10,7 +10,7 @@
 const char *login_role(size_t i);
 
 /* Reads a credentials file in either format into the empty buffer out, as a JSON
- * object. Returns ST_IO with errno set, or ST_INVALID if the format is not
+ * object. Returns the errors of text_file_read(), or ST_NOTFOUND if the format is not
  * recognized. */
 enum status login_read_file(const char *path, struct bytes *out) MUST_USE;
 /* Extracts the credentials of a role, or returns false if there are none. text may

@@ -3,6 +3,7 @@
  * if the user specifies both explicitly. */
 #include "ctl/transport/target.h"
 
+#include "base/tls/pem_fault.h"
 #include "ctl/cli/exit.h"
 
 #include <stdlib.h>
@@ -61,7 +62,11 @@ enum ctl_exit
 target_check(const struct options *o, const struct target *target)
 {
     enum ctl_exit code = context_check_urls(o, target->url);
-    return code == CTL_DONE ? ctl_check_file(o, target->ca) : code;
+    if (code != CTL_DONE || target->ca == NULL)
+        return code;
+    const char *fault = pem_find_fault(target->ca, false);
+    return fault != NULL ? ctl_fail(o, CTL_FAILED, "%s: %s", target->ca, fault)
+                         : ctl_check_file(o, target->ca);
 }
 
 bool

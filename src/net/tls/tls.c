@@ -11,6 +11,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/tls/pem_fault.h"
 #include "base/user/owner.h"
 #include "net/net.h"
 
@@ -106,13 +107,14 @@ static bool
 blame(struct tls_fault *fault, const char *file, const char *step)
 {
     unsigned long code = ERR_peek_error(); /* The first error is the root cause. */
-    const char *reason = ERR_reason_error_string(code);
-    if (ERR_SYSTEM_ERROR(code))
-        reason = strerror(ERR_GET_REASON(code));
+    const char *reason = pem_find_fault(file, strcmp(step, "key") == 0);
+    if (reason == NULL)
+        reason =
+            ERR_SYSTEM_ERROR(code) ? strerror(ERR_GET_REASON(code)) : ERR_reason_error_string(code);
     *fault = (struct tls_fault){
         .file = file,
         .step = step,
-        .reason = code == 0 || reason == NULL ? "unknown" : reason,
+        .reason = reason == NULL ? "unknown" : reason,
         .is_mismatch = ERR_GET_LIB(code) == ERR_LIB_X509 &&
                        (ERR_GET_REASON(code) == X509_R_KEY_VALUES_MISMATCH ||
                         ERR_GET_REASON(code) == X509_R_KEY_TYPE_MISMATCH),

@@ -115,7 +115,10 @@ test("an invitation has the new node's settings, and join reports each mismatche
   };
   assert.match(tryWith(lines).err, /node-id is 1, but the invitation is for node 4/);
   const four = lines.replace(/^node-id = 1$/m, "node-id = 4");
-  assert.match(tryWith(four.replace(/^cluster-token = .*$/m, "cluster-token = other")).err, /cluster-token = /);
+  assert.match(
+    tryWith(four.replace(/^cluster-token = .*$/m, "cluster-token = other")).err,
+    /cluster-token does not match .* cluster_token\n$/,
+  );
   const three = invite.initial_cluster.split(",")[2]; // This existing member is omitted from the configuration.
   assert.match(tryWith(four.replace(`,${three}`, "")).err, new RegExp(`initial-cluster = ${three}`));
   assert.match(tryWith(four).err, /is not included in the invitation/, "its own entry is not needed");

@@ -1,7 +1,9 @@
 /* Parses the file of --config, and checks the variables. */
 #include "ctl/commands/notify/notify_config.h"
 
-#include "base/file.h"
+#include "base/text_file.h"
+#include "base/tls/pem_fault.h"
+#include "base/user/secret.h"
 #include "ctl/cli/exit.h"
 
 #include <errno.h>
@@ -63,6 +65,11 @@ load_line(const struct options *o, unsigned number, char *line, unsigned *seen)
     if (size >= 2 && (value[0] == '\'' || value[0] == '"') && value[size - 1] == value[0]) {
         value[size - 1] = '\0';
         value++;
+    } else if (secret_has_comment(slice_from_text(value))) {
+        return ctl_fail(o, CTL_USAGE,
+                        "%s:%u: a # comment follows the value: move it to its own line, or put "
+                        "the whole value in quotes",
+                        o->config, number);
     }
     return setenv(name, value, 1) == 0 ? CTL_DONE : ctl_fail_file(o, o->config);
 }
@@ -72,12 +79,11 @@ notify_config_load(const struct options *o)
 {
     struct bytes text = {.is_secret = true};
     enum ctl_exit code = CTL_DONE;
-    enum status st = file_read(o->config, FILE_MAX_BYTES, &text);
+    enum status st = text_file_read(o->config, FILE_MAX_BYTES, &text);
     if (st == ST_RANGE)
         code = ctl_fail(o, CTL_USAGE, "%s: the file exceeds %d bytes", o->config, FILE_MAX_BYTES);
     else if (st != ST_OK)
-        code = ctl_fail(o, CTL_USAGE, "--config: %s: %s", o->config, strerror(errno));
-    bytes_put_u8(&text, '\0');
+        code = ctl_fail(o, CTL_USAGE, "--config: %s: %s", o->config, text_file_error(st));
     unsigned seen = 0;
     char *rest = (char *)text.data;
     for (unsigned number = 1; code == CTL_DONE && rest != NULL; number++)
@@ -196,5 +202,7 @@ notify_config_get(const struct options *o, struct notify_config *ret)
         return ctl_fail(o, CTL_USAGE, "%s", wrong);
     if (ca != NULL && access(ca, R_OK) != 0)
         return ctl_fail(o, CTL_USAGE, "HOLDFAST_NOTIFY_CA: %s: %s", ca, strerror(errno));
+    if (ca != NULL && (wrong = pem_find_fault(ca, false)) != NULL)
+        return ctl_fail(o, CTL_USAGE, "HOLDFAST_NOTIFY_CA: %s: %s", ca, wrong);
     return CTL_DONE;
 }
