@@ -226,7 +226,10 @@ test("a wrong file gives the line and the rule, and changes nothing", async () =
   );
   await refused({ queues: { x: { dedicated: true }, "x.dlq": { tier: "dev" } } }, /x.dlq: .*only settings/);
   await refused({ queues: { "cms.dlq": {} } }, /cms.dlq: .*define that queue too/);
-  await refused({ keys: { x: { "secret-env": "UNSET" }, y: { "secret-file": "none" } } }, [/UNSET/, /none: No such/]);
+  await refused({ keys: { x: { "secret-env": "UNSET" }, y: { "secret-file": "none" } } }, [
+    /UNSET/,
+    /secret-file .*: No such/,
+  ]);
   ctl("pub x --queue failed");
   const file = { queues: { small: { settings: { "max-message-bytes": 1024 } } } };
   const patterns = [
@@ -283,7 +286,7 @@ test("the checks add the file's subscriptions and tags to what a queue already h
 test("a changed secret is replaced, and a new key without one cannot log in", async () => {
   writeFileSync(join(dir, "shop.secret"), "second-PRIVATE\n");
   const keys = { shop: { allow: "orders:publish", "secret-file": "shop.secret" }, later: { allow: "*:inspect" } };
-  assert.match(await apply({ keys }), /key rotate.*change key shop\n {2}secret: .*stops working.*undoes/s);
+  assert.match(await apply({ keys }), /key rotate.*change key shop\n {2}secret: .*stops working/s);
   assert.ok(await logsIn("shop", "second-PRIVATE"));
   assert.ok(!(await logsIn("shop", "first-PRIVATE")) && !(await logsIn("later", "")));
   const empty = { id: "later", secret: "" };
@@ -577,8 +580,29 @@ test("a node with a new disk undoes no revocation, also of a key that was applie
   assert.ok(await logsIn("changed", secret));
   assert.deepEqual(skippedKeys(cluster.run("logs", "2").slice(logged)), ["adopted", "changed", "lost", "narrowed"]);
 
-  await apply({ keys });
+  await refused({ keys }, [/keys.lost: .*has been revoked/, /keys.changed: .*has been revoked/]);
+  await apply({ keys }, "--reinstate", "lost,changed");
   assert.ok(await logsIn("lost", "old-PRIVATE"));
+});
+
+test("apply brings back a revoked secret only for a key that --reinstate names", async () => {
+  const file = (id, secret) => ({ keys: { [id]: { allow: "*:publish", "secret-file": write(secret) } } });
+  for (const [id, revoke] of Object.entries({
+    spun: () => ctl("key rotate spun --yes"),
+    dropped: () => ctl("key delete dropped --yes"),
+    replaced: () => apply(file("replaced", "b-PRIVATE")),
+  })) {
+    const first = file(id, "a-PRIVATE");
+    await apply(first);
+    await revoke();
+    const error = new RegExp(`keys.${id}: the file's secret has been revoked: .*--reinstate ${id}\n`);
+    await refused(first, error, "--force", "--reinstate", "another");
+    assert.equal((await definitions("diff", write(first))).code, 7);
+    assert.ok(!(await logsIn(id, "a-PRIVATE")));
+    await apply(first, "--reinstate", id);
+    assert.ok(await logsIn(id, "a-PRIVATE"));
+    assert.equal(await apply(first), "no changes\n");
+  }
 });
 
 /** Applies one key as a starting node does. */

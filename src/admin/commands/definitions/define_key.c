@@ -8,6 +8,7 @@
 #include "base/fingerprint.h"
 #include "base/text/calendar.h"
 #include "base/text/key_token.h"
+#include "base/user/secret.h"
 #include "broker/core/internal.h"
 #include "broker/core/work.h"
 #include "broker/lifecycle/access_keys.h"
@@ -104,6 +105,9 @@ read_key(struct item *item, struct record_access *key)
                          LIMIT_ACCESS_ID_BYTES);
     if (secret.size > 0 && !key_secret_is_valid(secret))
         return item_fail(item, EXIT_USAGE, "invalid secret: use " KEY_SECRET_RULE);
+    const char *mistake = secret_find_error(secret, false);
+    if (mistake != NULL && !slice_equal(secret, key->secrets[0]))
+        return item_fail(item, EXIT_USAGE, "%s", mistake);
     /* diff may lack the variable, but must predict an apply that gives the key a secret. */
     if (item->is_dry_run && key->secrets[0].size == 0 &&
         json_tree_has(item->definition, "secret-env"))
@@ -142,7 +146,7 @@ compare(struct item *item, const struct record_access *old, const struct record_
     if (old->secrets[0].size > 0)
         item_compare(item, NULL, "secret",
                      slice_from_text("(the current secret, which stops working)"),
-                     slice_from_text("(the file's secret, which undoes any 'key rotate')"));
+                     slice_from_text("(the file's secret)"));
     else
         item_compare(item, NULL, "secret", slice_from_text(""),
                      slice_from_text(key->secrets[0].size > 0
@@ -172,6 +176,16 @@ digest_of(const struct item *item, const struct record_access *key)
     return digest;
 }
 
+/* Returns true if `key` would bring back a revoked secret or, if the file has none, a deleted key. */
+static bool
+is_revival(const struct item *item, const struct record_access *key)
+{
+    if (access_keeps_secret(item->state, key))
+        return false;
+    work_charge(item->broker, item->state->revoked.size / ACCESS_DIGEST_BYTES);
+    return access_is_revoked(item->state, key->id, slice_from_text(item->secret));
+}
+
 /* Returns the reason why a starting node must not change `old` into `key`, or NULL if it may. */
 static const char *
 find_objection(const struct item *item,
@@ -179,11 +193,10 @@ find_objection(const struct item *item,
                const struct record_access *key)
 {
     uint64_t now_ms = broker_access_time_ms(item->broker);
+    if (is_revival(item, key))
+        return item->secret[0] != '\0' ? "the file's secret has been revoked"
+                                       : "the key has been deleted";
     if (!access_keeps_secret(item->state, key)) {
-        work_charge(item->broker, item->state->revoked.size / ACCESS_DIGEST_BYTES);
-        if (access_is_revoked(item->state, key->id, slice_from_text(item->secret)))
-            return item->secret[0] != '\0' ? "the file's secret has been revoked"
-                                           : "the key has been deleted";
         /* After a restore without secrets, the file's secret can be the one that has leaked. */
         if (old->secrets[0].size > 0)
             return NULL;
@@ -252,6 +265,13 @@ define_cb(struct item *item)
     if (is_in_use(item->command, id) &&
         !(item->is_operator && access_keeps_secret(item->state, &key)))
         return refuse_own(item);
+    /* The state does not record whether a command or a file has revoked the secret. */
+    if (!item->is_startup && !item->is_reinstated && item->secret[0] != '\0' &&
+        is_revival(item, &key))
+        return item_fail(item, EXIT_REFUSED,
+                         "the file's secret has been revoked: give the key its current secret or a "
+                         "new one. If the old secret has not leaked, add --reinstate %s",
+                         item->name);
     compare(item, &old, &key);
     if (item->is_startup && item->is_changed)
         item->warning = find_objection(item, &old, &key);

@@ -36,7 +36,8 @@ struct item {
     const struct json_node *planned;
     bool has_dlq_item; /* True if the file also defines the NAME.dlq of this dedicated queue. */
     bool is_dry_run;
-    bool is_startup; /* True if a node applies the file at its start. */
+    bool is_reinstated; /* True if the key's secret may be one that was revoked. */
+    bool is_startup;    /* True if a node applies the file at its start. */
     bool is_foreign; /* True if RabbitMQ has exported the file. It changes no existing settings. */
     bool is_early;   /* See "early" in sections.c. */
     bool is_created; /* See "created" in sections.c. */

@@ -3,12 +3,14 @@
  * diff and apply first let the leader check every definition and every deletion in a dry run. If
  * that finds no error, apply stores what differs, and then deletes. Each object changes on its own,
  * so a repeated command completes an interrupted one. */
-#include "base/file.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/text/plural.h"
 #include "base/text/printable.h"
+#include "base/text/split.h"
 #include "base/text/text.h"
+#include "base/text_file.h"
+#include "base/user/secret.h"
 #include "ctl/cli/handlers.h"
 #include "ctl/commands/definitions/definitions_rabbitmq.h"
 #include "ctl/commands/definitions/definitions_remote.h"
@@ -232,24 +234,25 @@ print_report(struct run *r)
 
 /* --- Reading the file --- */
 
-/* Accepts a bare secret, or any form of --key-file for the same key. */
+/* Accepts a bare secret, or any form of --key-file for the same key. The leader judges the secret,
+ * because only it knows whether the key already has it. */
 static void
-take_secret(struct run *r, struct definition *d, struct slice text)
+take_secret(struct run *r, struct definition *d, struct slice contents)
 {
     struct admin_key key;
-    bool has_id = admin_key_parse(text, &key);
+    struct slice text = secret_unwrap(contents);
+    bool has_id = admin_key_parse(contents, &key);
     /* A bare secret may contain a colon, unless it then looks like another key of the file. */
-    if (has_id && slice_begins_with(text, key.id) &&
+    if (has_id && slice_begins_with(text, key.id) && text.data[strlen(key.id)] == ':' &&
+        !slice_contains(contents, slice_from_text("HOLDFAST_ACCESS_KEY=")) &&
         definitions_find_item(&r->file, "keys", key.id) == NULL)
         has_id = false;
     if (has_id)
         text = slice_from_text(key.secret);
-    while (text.size > 0 && (text.data[text.size - 1] == '\n' || text.data[text.size - 1] == '\r'))
-        text.size--;
     if (has_id && strcmp(key.id, d->node->key) != 0)
         fail_at(r, d, NULL, CTL_USAGE,
                 "the secret has the form ID:SECRET, but with the id of another key");
-    else if (text.size == 0 || !utf8_is_valid(text) || memchr(text.data, 0, text.size) != NULL)
+    else if (text.size == 0 || !utf8_is_valid(text))
         fail_at(r, d, NULL, CTL_USAGE, "the secret is empty or is not text");
     else
         d->secret = memcpy(mem_calloc(1, text.size + 1), text.data, text.size);
@@ -264,12 +267,13 @@ read_secret_file(struct run *r, struct definition *d, const char *name)
     struct bytes path = {0}, text = {.is_secret = true};
     bytes_printf(&path, "%.*s%s%c", slash != NULL ? (int)(slash + 1 - r->path) : 0, r->path, name,
                  0);
-    enum status st = file_read((const char *)path.data, SECRET_FILE_BYTES, &text);
+    enum status st = text_file_read((const char *)path.data, SECRET_FILE_BYTES, &text);
     if (st == ST_OK)
         take_secret(r, d, slice_of(text.data, text.size));
-    else
+    else /* The directory that precedes a relative name is no sign that the name is a path. */
         fail_at(r, d, NULL, CTL_USAGE, "cannot read the secret-file %s: %s",
-                (const char *)path.data, strerror(st == ST_IO ? errno : EFBIG));
+                st == ST_IO && errno != EACCES ? secret_shown_path(name) : (const char *)path.data,
+                text_file_error(st));
     bytes_fini(&path);
     bytes_fini(&text);
 }
@@ -287,11 +291,15 @@ read_secret(struct run *r, struct definition *d)
         read_secret_file(r, d, json_tree_get(d->node, "secret-file")->text);
     else if (has_variable && r->is_diff && (value == NULL || value[0] == '\0'))
         ctl_note(r->o, "keys.%s: the secret was not compared, because the variable %s has no value",
-                 d->node->key, variable);
+                 d->node->key, secret_shown_variable(variable));
     else if (has_variable && value == NULL)
-        fail_at(r, d, NULL, CTL_USAGE, "the variable %s of secret-env is not set", variable);
+        fail_at(r, d, NULL, CTL_USAGE, "the variable %s of secret-env is not set",
+                secret_shown_variable(variable));
     else if (has_variable)
         take_secret(r, d, slice_from_text(value));
+    struct slice names = slice_from_text(r->o->reinstate != NULL ? r->o->reinstate : "");
+    while (names.size > 0)
+        d->is_reinstated |= slice_equal_text(split_next(&names, ','), d->node->key);
 }
 
 static void
@@ -299,11 +307,11 @@ read_file(struct run *r)
 {
     struct bytes text = {0};
     struct json_tree_error error;
-    enum status st =
-        file_read(strcmp(r->path, "-") == 0 ? "/dev/stdin" : r->path, DEFINITIONS_MAX_BYTES, &text);
+    enum status st = text_file_read(strcmp(r->path, "-") == 0 ? "/dev/stdin" : r->path,
+                                    DEFINITIONS_MAX_BYTES, &text);
     if (st != ST_OK)
         r->code = ctl_fail(r->o, st == ST_IO && errno == ENOENT ? CTL_NOT_FOUND : CTL_USAGE,
-                           "%s: %s", r->path, strerror(st == ST_IO ? errno : EFBIG));
+                           "%s: %s", r->path, text_file_error(st));
     else if (!definitions_parse(slice_of(text.data, text.size), &r->file, &error))
         r->code = ctl_fail(r->o, CTL_USAGE, "%s:%u: %s", r->path, error.line, error.text);
     else if (r->file.is_foreign && r->o->is_prune)

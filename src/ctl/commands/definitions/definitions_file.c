@@ -345,6 +345,8 @@ definition_put_item(const struct definitions *file,
         json_put_bool(w, "first", true);
     if (d->secret != NULL)
         json_put_string(w, "secret", d->secret);
+    if (d->is_reinstated)
+        json_put_bool(w, "reinstate", true);
     if (file != NULL) {
         json_put_tree(w, "definition", d->node);
         put_planned(file, d, w);

@@ -65,8 +65,9 @@ struct definition {
     bool is_changed;
     bool is_new; /* True if the object did not exist in the dry run. */
     bool is_reported;
-    bool is_withheld; /* True if a node's start leaves the object as it is. */
-    bool is_excluded; /* True if it cannot be applied, or if --prune must keep this list entry. */
+    bool is_reinstated; /* True if the key's secret may be one that was revoked. */
+    bool is_withheld;   /* True if a node's start leaves the object as it is. */
+    bool is_excluded;   /* True if it cannot be applied, or if --prune must keep this list entry. */
 };
 
 struct definitions {
