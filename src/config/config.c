@@ -483,7 +483,10 @@ check_plain(struct reading *r, const char *name, const char *value)
                                  : "the value really has this form, use its environment variable";
     if (secret_begins_with_quote(text))
         return fail(r, "the value is in quotes: remove them. If %s", other);
-    if (value[0] == '#' || secret_has_comment(text))
+    /* The name of a group may contain a '#'. */
+    if (strcmp(name, "sign-in-groups") == 0 && strchr(value, '=') != NULL)
+        text = slice_from_text(strrchr(value, '='));
+    if (slice_begins_with(text, "#") || secret_has_comment(text))
         return fail(r, "a # comment follows the value: move it to its own line. If %s", other);
     return true;
 }

@@ -182,6 +182,18 @@ secret_is_pem(const char *text)
            (text[0] != '/' && text[size] == '\0' && size >= PEM_LINE_BYTES);
 }
 
+static bool
+has_file_extension(const char *path)
+{
+    static const char *const known[] = {".key",    ".pem",    ".json", ".secret",
+                                        ".bundle", ".invite", ".txt"};
+    const char *extension = strrchr(path, '.');
+    for (size_t i = 0; extension != NULL && i < sizeof known / sizeof known[0]; i++)
+        if (strcmp(extension, known[i]) == 0)
+            return strpbrk(path, ":\n") == NULL;
+    return false;
+}
+
 const char *
 secret_shown_path(const char *path)
 {
@@ -190,7 +202,7 @@ secret_shown_path(const char *path)
     size_t size = strspn(path, "/");
     size += strcspn(path + size, "/");
     (void)snprintf(first, sizeof first, "%.*s", (int)size, path);
-    bool is_path = access(first, F_OK) == 0;
+    bool is_path = has_file_extension(path) || access(first, F_OK) == 0;
     errno = error;
     return is_path ? path : HIDDEN;
 }

@@ -28,9 +28,9 @@ bool secret_has_comment(struct slice text);
 /* Returns true if the text is the contents of a PEM file, also in base64, and therefore no path. */
 bool secret_is_pem(const char *text);
 
-/* Returns what a message may show for the path of a file with a secret. That is `path` if the file
- * or the first directory in the path exists. Otherwise the value could be the secret itself, and the
- * result is a static text that says so. Preserves errno. */
+/* Returns what a message may show for the path of a file with a secret. That is `path` if it has a
+ * usual extension, or if the file or the first directory in the path exists. Otherwise the value
+ * could be the secret itself, and the result is a static text that says so. Preserves errno. */
 const char *secret_shown_path(const char *path);
 
 /* Like secret_shown_path(), for the name of an environment variable that is not set. */

@@ -171,10 +171,10 @@ test("install replaces only a sample configuration, and only if it can keep a co
   const config = `${a}/etc/holdfast/holdfast.conf`;
   const sample = readFileSync(join(root, "deploy/holdfast.conf"), "utf8");
   must(CREATE);
-  for (const text of ["# The token comes from the environment.\nnode-id = 1\n", `${sample}\0more`]) {
-    write(config, text);
-    rejects(install(a), /holdfast.conf is not the sample configuration.* move it away/);
-  }
+  write(config, "# The token comes from the environment.\nnode-id = 1\n");
+  rejects(install(a), /holdfast.conf is not the sample configuration.* move it away/);
+  write(config, `${sample}\0more`);
+  rejects(install(a), /holdfast.conf: the file contains a NUL byte/);
   write(config, `${sample}log-level = debug\n`);
   write(`${config}.orig`, sample);
   rejects(install(a), /holdfast.conf.orig already exists/);
