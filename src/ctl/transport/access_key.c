@@ -31,9 +31,8 @@ parse_words(const char *text, struct admin_key *key)
             key->secret[--size] = '\0';
         return true;
     }
-    const char *printed = strstr(text, "  id ");
-    return sscanf(printed != NULL ? printed : text, " id %128s secret %128s", key->id,
-                  key->secret) == 2;
+    const char *printed = strncmp(text, "id ", 3) == 0 ? text : strstr(text, "  id ");
+    return printed != NULL && sscanf(printed, " id %128s secret %128s", key->id, key->secret) == 2;
 }
 
 bool

@@ -186,7 +186,8 @@ test("a secret may contain any printable character", async () => {
     ctl({ ...node.env, SECRET: bare }, "definitions", "apply", file);
     ctl({ ...node.env, HOLDFAST_ACCESS_KEY: `other:${bare}` }, "key", "list");
   }
-  assert.match(run(tool, ["definitions", "apply", file], { ...node.env, SECRET: " a" }).stderr, /invalid secret/);
+  ctl({ ...node.env, SECRET: " a " }, "definitions", "apply", file);
+  ctl({ ...node.env, HOLDFAST_ACCESS_KEY: "other:a" }, "key", "list");
   await amqp091.closeAll();
   await node.stop();
 });
@@ -274,7 +275,7 @@ test("the key comes from --key, or else from the variable or the file that the e
     const r = run(server, [...DEV, ...args, ...printKey], variables);
     assert.deepEqual([r.status, r.stdout], [0, expected], r.stderr);
   }
-  const missing = run(server, [...DEV, ...printKey], { HOLDFAST_INITIAL_ADMIN_KEY_FILE: "/nowhere" });
+  const missing = run(server, [...DEV, ...printKey], { HOLDFAST_INITIAL_ADMIN_KEY_FILE: join(base, "nowhere") });
   assert.deepEqual([missing.status, missing.stdout], [1, ""]);
   assert.match(missing.stderr, /HOLDFAST_INITIAL_ADMIN_KEY_FILE: .*\/nowhere: No such file/);
   assert.deepEqual(readdirSync(tmp), []);
