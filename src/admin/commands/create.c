@@ -44,7 +44,10 @@ static void
 put_note(const struct creation *c, struct json_writer *w)
 {
     const struct noted_queue q = {
-        .name = c->stored_name, .kind = c->kind, .values = c->spec.queue.settings};
+        .name = c->stored_name,
+        .kind = c->kind,
+        .values = c->spec.queue.settings,
+        .target = setting_notes_find_target(command_state(c->command), c->spec.queue.settings)};
     struct bytes *text = &c->command->text;
     const size_t start = text->size + 1; /* The notes begin after a newline. */
     setting_notes_put(text, &q, &c->settings);

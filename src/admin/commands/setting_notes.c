@@ -31,14 +31,11 @@ is_dead_target(const struct noted_queue *q)
     return q->kind == KIND_DLQ || (q->old != NULL && queue_is_dead_target(q->old->state, q->old));
 }
 
-/* Returns false if the dead-letter-queue is empty, or names a queue that was deleted. */
-static bool
-has_dead_letter_queue(const struct noted_queue *q)
+const uint64_t *
+setting_notes_find_target(const struct state *s, const uint64_t *values)
 {
-    uint64_t number = q->values[SETTING_DEAD_LETTER_QUEUE];
-    return number != 0 &&
-           (q->old == NULL || number != q->old->settings[SETTING_DEAD_LETTER_QUEUE] ||
-            queue_dead_target(q->old->state, q->old) != NULL);
+    const struct queue *target = state_queue(s, values[SETTING_DEAD_LETTER_QUEUE]);
+    return target != NULL ? target->settings : NULL;
 }
 
 static bool
@@ -116,7 +113,7 @@ dlq_retention_text(const struct noted_queue *q, const uint64_t *v)
     if (discards_all(v))
         return " keeps no failed message, because on-reject and on-exhausted discard them: set "
                "on-reject=dead on-exhausted=dead";
-    if (has_dead_letter_queue(q))
+    if (q->target != NULL)
         return " does not apply to the messages in the dead-letter-queue: set retention-secs on "
                "that queue";
     if (forward_target_get(q->name, q->metadata, &(struct forward_target){0}))
@@ -133,10 +130,16 @@ static void
 note_dead_letters(const struct notes *n, const uint64_t *v)
 {
     const uint64_t policies = BIT(ON_REJECT) | BIT(ON_EXHAUSTED);
-    if (discards_all(v) && has_dead_letter_queue(n->q))
+    const uint64_t *target = n->q->target;
+    if (discards_all(v) && target != NULL)
         note(n, SETTING_DEAD_LETTER_QUEUE, policies,
              " receives no failed message, because on-reject and on-exhausted discard them: set "
              "on-reject=dead on-exhausted=dead");
+    else if (target != NULL && target[SETTING_DLQ_RETENTION_SECS] != 0 &&
+             target[SETTING_RETENTION_SECS] == 0)
+        note(n, SETTING_DEAD_LETTER_QUEUE, 0,
+             " names a queue whose dlq-retention-secs does not apply to the messages that it "
+             "receives: set retention-secs on that queue");
     /* A subscription passes its dlq-retention-secs on to NAME.dlq. */
     if (v[SETTING_DLQ_RETENTION_SECS] == 0 || n->q->kind == KIND_SUBSCRIPTION)
         return;

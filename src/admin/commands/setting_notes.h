@@ -13,7 +13,12 @@ struct noted_queue {
     const uint64_t *values;  /* Has SETTING_COUNT elements. */
     struct slice metadata;   /* Has the declaration, if there is one. */
     const struct queue *old; /* NULL if the change creates the object. */
+    const uint64_t *target;  /* The settings of its dead-letter-queue, or NULL if it has none. */
 };
+
+/* Returns the settings of the dead-letter-queue in `values`. Returns NULL if there is none, or if that
+ * queue was deleted. */
+const uint64_t *setting_notes_find_target(const struct state *s, const uint64_t *values);
 
 /* Appends a line for each note that concerns one of the settings in `set`, whose values it ignores.
  * Each line begins with a newline. */

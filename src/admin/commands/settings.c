@@ -302,7 +302,8 @@ check_effects(const struct command *command,
         values[set->items[i].id] = set->items[i].value;
     setting_notes_put(notes,
                       &(struct noted_queue){q->name, command_kind_of(command, q), values,
-                                            metadata_slice(q->metadata), q},
+                                            metadata_slice(q->metadata), q,
+                                            setting_notes_find_target(q->state, values)},
                       set);
     if (has_setting(set, SETTING_MESSAGE_TTL_MS) && q->earlier_ttl_until_ms != 0 &&
         values[SETTING_MESSAGE_TTL_MS] != SETTING_NO_LIMIT && q->counts.messages > q->counts.dead)

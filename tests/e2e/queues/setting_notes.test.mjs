@@ -169,3 +169,16 @@ test("unlimited is stored as 0 where 0 sets no limit, and refused where 0 means 
     await t.refused(2, /'unlimited' is not/, `queue set demo ${setting}=unlimited`);
   await t.refused(2, /'unlimited' is not/, "topic set news archive-max-bytes=unlimited");
 });
+
+test("a dead-letter-queue gets a note if that queue has dlq-retention-secs in place of retention-secs", async () => {
+  const note = /dead-letter-queue names a queue whose dlq-retention-secs .*: set retention-secs on that queue/;
+  await t.ask("queue declare week dlq-retention-secs=7d");
+  assert.match((await t.ask("queue declare weekly dead-letter-queue=week")).note, note);
+  const queues = {
+    day: { settings: pairs("dlq-retention-secs=1d") },
+    daily: { settings: pairs("dead-letter-queue=day") },
+  };
+  assert.match(await apply({ queues }), note);
+  assert.equal((await t.ask("queue set week retention-secs=7d")).note, undefined);
+  assert.equal((await t.ask("queue set weekly dead-letter-queue=week")).note, undefined);
+});

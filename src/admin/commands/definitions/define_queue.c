@@ -343,9 +343,19 @@ static void
 put_notes(struct item *item, const struct queue_plan *plan)
 {
     const struct json_node *given = json_tree_get(item->definition, "settings");
-    const struct noted_queue q = {
-        plan->stored_name, plan->kind, plan->spec.settings,
-        plan->old != NULL ? metadata_slice(plan->old->metadata) : plan->spec.metadata, plan->old};
+    const char *target_name =
+        json_tree_get(given, setting_info(SETTING_DEAD_LETTER_QUEUE)->name)->text;
+    struct noted_queue q = {
+        plan->stored_name,
+        plan->kind,
+        plan->spec.settings,
+        plan->old != NULL ? metadata_slice(plan->old->metadata) : plan->spec.metadata,
+        plan->old,
+        setting_notes_find_target(item->state, plan->spec.settings)};
+    struct item_target target;
+    if (item->is_dry_run && json_tree_has(item->planned, target_name) &&
+        item_find_target(item, target_name, &target))
+        q.target = target.settings;
     struct record_settings_set set = {.count = 0};
     struct bytes lines = {0};
     for (enum setting_id id = 0; id < SETTING_COUNT; id++)
