@@ -479,10 +479,13 @@ check_plain(struct reading *r, const char *name, const char *value)
 {
     struct slice text = slice_from_text(value);
     bool is_token = strcmp(name, "cluster-token") == 0;
-    const char *other = is_token ? "a cluster already has this token, use cluster-token-file"
-                                 : "the value really has this form, use its environment variable";
+    const char *other =
+        is_token ? "a cluster already has this token, use cluster-token-file"
+                 : "the value must stay, such as a data-dir in use, set its variable instead";
     if (secret_begins_with_quote(text))
         return fail(r, "the value is in quotes: remove them. If %s", other);
+    if (slice_begins_with(text, "\u00a0"))
+        return fail(r, "the value begins with a no-break space: type a normal space");
     /* The name of a group may contain a '#'. */
     if (strcmp(name, "sign-in-groups") == 0 && strchr(value, '=') != NULL)
         text = slice_from_text(strrchr(value, '='));

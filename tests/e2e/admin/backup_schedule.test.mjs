@@ -100,6 +100,7 @@ for (const [name, settings, error] of [
     () => "\ufeffBACKUP_KEEP=1\r\n\r\nBACKUP_WITH_ARCHIVE=maybe\r\n",
     /^[^\n]* is 'maybe', but/,
   ],
+  ["a file whose lines end in CR", () => "# Mine\rBACKUP_KEEP=2\r", /CR without an LF/],
   ["a file in UTF-16", () => Buffer.from("\ufeffBACKUP_KEEP=1\r\n", "utf16le"), /save the file as UTF-8/],
   ["a command in double quotes", () => 'BACKUP_COMMAND="cat >$BACKUP_FILE"', /single quotes/],
   ["a node that is down", () => "BACKUP_OPTIONS='--socket /nonexistent'", /nonexistent/],

@@ -140,6 +140,7 @@ test("holdfast.conf may come from Windows, and quotes or a comment are refused w
   for (const [line, cause] of [
     ["data-dir = /x/data # on the SSD", /:1: a # comment follows/],
     ["data-dir = /x/data# on the SSD", /:1: a # comment follows/],
+    ["data-dir =\u00a0/x/data", /:1: .*no-break space/],
     ['data-dir = "/x/data"', /:1: the value is in quotes/],
     [`cluster-token = '${SECRET}'`, /:1: the value is in quotes.*cluster-token-file/],
     [`initial-admin-key = admin:${SECRET} # ours`, /:1: a # comment follows/],
