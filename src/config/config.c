@@ -112,6 +112,10 @@ bool
 config_is_address(const char *text)
 {
     struct address address;
+    /* No host has these. In a list, they are an attempt to quote or comment out an element. */
+    for (const char *at = text; *at != '\0'; at++)
+        if (!isascii(*at) || strchr("#\"'", *at) != NULL)
+            return false;
     return strlen(text) < ADDRESS_TEXT_MAX && address_parse(text, &address) == ST_OK;
 }
 
@@ -899,8 +903,6 @@ config_complete(struct config *c, char *error, size_t error_size)
     set_default(&c->queue_domain, "");
     complete_cluster_name(c);
     set_default(&c->allowed_origins, "");
-    for (char *at = c->allowed_origins; (at = strpbrk(at, ",\t\r\n")) != NULL;)
-        *at = ' ';
     set_default(&c->sqs_cors_origin, "");
     set_default(&c->log_file, "");
     for (const struct key *key = KEYS; key < KEYS + KEY_COUNT; key++)

@@ -50,13 +50,13 @@ is_same_name(struct slice a, struct slice b)
     return a.size == b.size && strncasecmp((const char *)a.data, (const char *)b.data, a.size) == 0;
 }
 
-/* Returns true if a pattern in the space-separated list matches text. A '*' at the start of a
- * pattern matches any prefix. */
+/* Returns true if a pattern in the list matches text. Spaces or commas separate the patterns, and
+ * a '*' at the start of one matches any prefix. */
 static bool
 is_listed(const char *list, struct slice text)
 {
-    while (*(list += strspn(list, " ")) != '\0') {
-        struct slice pattern = slice_of(list, strcspn(list, " "));
+    while (*(list += strspn(list, ", \t")) != '\0') {
+        struct slice pattern = slice_of(list, strcspn(list, ", \t"));
         list += pattern.size;
         bool is_suffix = slice_skip_prefix(&pattern, "*") && text.size >= pattern.size;
         if (is_same_name(pattern, is_suffix ? slice_after(text, text.size - pattern.size) : text))

@@ -64,10 +64,10 @@ is_origin_allowed(const char *allowed, struct slice origin)
     if (allowed[0] == '\0' || origin.size == 0)
         return true;
     while (*allowed != '\0') {
-        size_t size = strcspn(allowed, " ");
+        size_t size = strcspn(allowed, ", \t");
         if (size == origin.size && strncasecmp(allowed, (const char *)origin.data, size) == 0)
             return true;
-        allowed += size + strspn(allowed + size, " ");
+        allowed += size + strspn(allowed + size, ", \t");
     }
     return false;
 }

@@ -22,7 +22,7 @@ struct websocket_options {
     const char *default_queue; /* Empty if there is no default queue. */
     /* The domain whose subdomains name queues, or empty. See http_queue_name(). */
     const char *queue_domain;
-    /* A space-separated list, or empty to allow all origins. */
+    /* A list with spaces or commas, or empty to allow all origins. */
     const char *allowed_origins;
     const struct http_filter *filter; /* May be NULL. */
     struct reply_names names;

@@ -67,7 +67,8 @@ START_TEST(invalid_address_error_names_the_key)
     static const char *const lines[] = {
         "metrics-listen = 123456",           "metrics-listen = 99999",
         "metrics-listen = nonsense",         "metrics-listen = 127.0.0.1:9463x",
-        "websocket-listen = 127.0.0.1:443x", "initial-cluster = 4=d:99999"};
+        "websocket-listen = 127.0.0.1:443x", "initial-cluster = 4=d:99999",
+        "websocket-listen = a:1,#b:2"};
     for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
         char text[2048];
         char error[256] = "";
