@@ -10,11 +10,14 @@ from collections import Counter
 from datetime import datetime, timezone
 from itertools import islice
 from pathlib import Path
-from zoneinfo import ZoneInfo
+from zoneinfo import ZoneInfo, reset_tzpath
 
 from cronsim import CronSim, CronSimError
 
 CASES, OCCURRENCES, DAY = 1000, 10, 86400
+# Python may bring another release of the zones than the one that Holdfast reads.
+ZONE_DIR = "/usr/share/zoneinfo"
+reset_tzpath([ZONE_DIR])
 ZONES = """Africa/Cairo Africa/Casablanca America/Havana America/New_York America/Nuuk America/Santiago America/St_Johns
 Antarctica/Troll Asia/Jerusalem Australia/Lord_Howe Europe/Berlin Europe/Dublin Pacific/Apia Pacific/Chatham""".split()
 MONTHS = dict(enumerate("jan feb mar apr may jun jul aug sep oct nov dec".split(), 1))
@@ -141,7 +144,7 @@ def main():
         transition = random_transition(rng, zone)
         start = transition + rng.randint(-rng.choice([0, 3600, DAY]), 7200)
         text = random_expression(rng, local(transition, zone))
-        file = Path("/usr/share/zoneinfo", zone.key).read_bytes()
+        file = Path(ZONE_DIR, zone.key).read_bytes()
         output = subprocess.check_output([sys.argv[1], text, str(start * 1000), str(OCCURRENCES)], input=file)
         ours, theirs = [int(line) for line in output.split()], cronsim_times(text, zone, start)
         kind = "the results are equal" if ours == theirs else explain(text, zone, start, ours, theirs)
