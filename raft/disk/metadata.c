@@ -163,11 +163,6 @@ disk_read_boot(struct disk *d, const char *boot_id, struct disk_error *e)
         d->boot = (struct disk_boot){.is_crashed = true};
     else if (!d->boot.is_clean && strcmp(d->boot.boot_id, boot_id) != 0)
         d->boot.is_crashed = true;
-    if (d->meta.rejoin != DISK_REJOIN_NONE)
-        /* A node that must still catch up with a leader also counts as crashed. An
-         * older version of Holdfast then also starts it in the recovering state, in
-         * which it does not vote. */
-        d->boot.is_crashed = true;
     return ST_OK;
 }
 

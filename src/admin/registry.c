@@ -121,7 +121,7 @@ command_run(struct command *command)
     /* The libraries keep their control connections, and follow a move only after an error. */
     command->allows_frozen =
         def != NULL && def->allows_frozen && !caller_uses_control_connection(command);
-    if (def == NULL) { /* holdfastctl matches this message to detect an older node. */
+    if (def == NULL) {
         command_fail(command, EXIT_USAGE, "there is no command '%s %s'",
                      command->argc > 0 ? command->argv[0] : "",
                      command->argc > 1 ? command->argv[1] : "");

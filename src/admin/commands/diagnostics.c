@@ -383,8 +383,7 @@ handle_node_endpoint(struct command *command)
     command_done(command);
 }
 
-/* Stores a peer's reply to "node health". A peer with an older version does not know
- * that command, and is shown without health values. */
+/* Stores a peer's reply to "node health", unless the request has failed or timed out. */
 static void
 health_reported_cb(void *ctx, struct command *command)
 {

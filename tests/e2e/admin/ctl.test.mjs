@@ -373,14 +373,6 @@ test("each kind of failure has its exit code", async () => {
   mute.close();
 });
 
-test("a node that lacks a command is reported as an older version", async () => {
-  const old = await fakeNode(EXIT.usage, "there is no command 'admin request'");
-  const r = await ctlAsync(["msg", "list", "--json", "--socket", old.path]);
-  assert.equal(r.status, EXIT.refused);
-  assert.match(document(r, "msg list").error, /older version/);
-  old.close();
-});
-
 test("an unreadable file gives the permission exit code in every command", (t) => {
   const file = join(home, "closed");
   writeFileSync(file, "x", { mode: 0o000 });
