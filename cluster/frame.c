@@ -110,6 +110,14 @@ read_address(struct reader *r, char out[FRAME_ADDRESS_MAX])
     return true;
 }
 
+/* In the early layout (man/holdfast-files.5), the hello ends with the address here. */
+static bool
+is_early_hello(struct reader rest)
+{
+    char address[FRAME_ADDRESS_MAX];
+    return read_address(&rest, address) && reader_done(&rest);
+}
+
 enum status
 frame_hello_read(struct slice body, struct frame_hello *ret_hello)
 {
@@ -124,12 +132,12 @@ frame_hello_read(struct slice body, struct frame_hello *ret_hello)
     hello.node = read_u64(&r);
     if (r.bad || memcmp(magic, hello_magic, sizeof magic) != 0 || hello.node == 0)
         return ST_INVALID;
-    if (hello.version < FRAME_VERSION_OLDEST) {
+    hello.members_index = read_u64(&r);
+    if (hello.version < FRAME_VERSION_OLDEST || is_early_hello(r)) {
         ret_hello->version = hello.version;
         ret_hello->node = hello.node;
         return ST_VERSION;
     }
-    hello.members_index = read_u64(&r);
     hello.history = history_id_read(&r);
     hello.last_index = read_u64(&r);
     hello.process = read_u64(&r);
@@ -154,7 +162,7 @@ frame_refusal_name(enum frame_refusal refusal)
     case FRAME_REFUSE_NONE:
         return "none";
     case FRAME_REFUSE_VERSION:
-        return "unsupported protocol version";
+        return "unsupported protocol version: the nodes run different versions of Holdfast";
     case FRAME_REFUSE_CLUSTER:
         return "the cluster ids differ";
     case FRAME_REFUSE_OWN_ID:
@@ -164,7 +172,7 @@ frame_refusal_name(enum frame_refusal refusal)
     case FRAME_REFUSE_NAME:
         return "the certificate belongs to another node";
     case FRAME_REFUSE_HELLO:
-        return "malformed hello";
+        return "unreadable hello: the nodes probably run different versions of Holdfast";
     case FRAME_REFUSE_EMPTY:
         return "the voter has lost its data: remove it from the cluster, then add it "
                "again";

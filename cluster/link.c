@@ -284,6 +284,8 @@ on_tick(uv_timer_t *timer)
 static enum link_fault_kind
 fault_of(enum frame_refusal refusal)
 {
+    if (refusal == FRAME_REFUSE_VERSION || refusal == FRAME_REFUSE_HELLO)
+        return LINK_FAULT_VERSION;
     return refusal == FRAME_REFUSE_CLUSTER ? LINK_FAULT_OTHER_NODE : LINK_FAULT_HELLO;
 }
 

@@ -10,6 +10,7 @@ enum link_fault_kind {
     LINK_FAULT_NETWORK,    /* The connection has timed out, has no route, or was lost. */
     LINK_FAULT_TLS,        /* The handshake has failed, usually because of a certificate. */
     LINK_FAULT_OTHER_NODE, /* Another node or cluster answers at the peer's address. */
+    LINK_FAULT_VERSION,    /* One side cannot read the other's hello. */
     LINK_FAULT_HELLO,      /* One side has rejected the other's hello for another reason. */
     LINK_FAULT_KINDS
 };

@@ -137,6 +137,11 @@ no_leader(struct problem_text *s, const struct problem_subject *of)
                                  "for each node that is not ready or unreachable.");
         return;
     }
+    for (uint32_t i = 0; i < c->node_count; i++)
+        if (c->nodes[i].fault.kind == LINK_FAULT_VERSION) {
+            bytes_put_text(&s->next, "Install the same version of Holdfast on all nodes.");
+            return;
+        }
     bytes_put_text(
         &s->next, c->voters_connected < majority(c)
                       ? "Start the nodes that are down, or repair the network between them. If the "
@@ -251,6 +256,9 @@ explain_link(struct problem_text *s, const struct problem_subject *of)
              "Give the node its address back, or correct DNS. If the cluster has a leader, "
              "'holdfastctl cluster add ID HOST:PORT' can record a new address instead. All members "
              "need the same cluster-token."},
+        [LINK_FAULT_VERSION] = {"it runs an incompatible version",
+                                "Install the same version of Holdfast on all nodes, and follow the "
+                                "upgrade steps in its changelog. The nodes keep their data."},
         [LINK_FAULT_HELLO] = {"the nodes reject each other",
                               "Remove that cause. The event cluster.refused in the nodes' logs has "
                               "the details."},
