@@ -242,8 +242,6 @@ open_log(struct rlog *r)
         rlog_recovery_begin(r);
     if (r->options.is_rejoining && term == 0)
         rlog_bootstrap_begin(r);
-    if (!rlog_raise_term(r, &term, &vote))
-        return;
     if (r->snapshot.index != 0) {
         enum status st =
             r->callbacks.restore_cb(r->callbacks.ctx, r->snapshot.index, r->snapshot.term);
@@ -252,6 +250,9 @@ open_log(struct rlog *r)
             return;
         }
     }
+    /* A node that cannot read its snapshot keeps its term. */
+    if (!rlog_raise_term(r, &term, &vote))
+        return;
     start_library(r);
     feed_start(r, term, vote);
 }

@@ -30,7 +30,7 @@ disk_version_error(const uint8_t *header)
     if (get_u32(header + 8) >= DISK_FILE_VERSION)
         return "written by a newer version of Holdfast: upgrade this node";
     return "written by a pre-release version of Holdfast, whose data this version "
-           "cannot read: create a new cluster with empty data directories";
+           "cannot read: run the version that wrote it";
 }
 
 static void

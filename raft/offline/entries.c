@@ -59,6 +59,7 @@ scan(struct disk_entries *entries, struct disk_error *e)
     if (st == ST_OK && s.has_record && !is_discarded)
         index_entries(d, &s);
     entries->info = (struct disk_entries_info){
+        .history = d->meta.history,
         .snapshot_index = snapshot->index,
         .first_index = d->first,
         .last_index = d->last,

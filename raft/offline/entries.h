@@ -18,6 +18,7 @@ struct disk_entries_info {
     uint64_t last_index; /* The last index, or first_index - 1 if the log is empty. */
     /* The newest configuration in the log or the snapshot. */
     struct rlog_members members;
+    struct history_id history;
 };
 
 /* Locks the data directory and scans its log without changing it.

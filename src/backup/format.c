@@ -239,7 +239,9 @@ parse_chunk(struct backup_reader *r, struct slice s)
     r->snapshot_crc = crc32c(r->snapshot_crc, s.data, s.size);
     enum status st = r->snapshot_cb(r->ctx, s);
     if (st != ST_OK)
-        return fail(r, st, "the snapshot in this chunk cannot be loaded");
+        return fail(r, st,
+                    "the snapshot in this chunk is intact, but cannot be loaded: if another "
+                    "version of Holdfast wrote it, use that version");
     r->chunk++;
     r->left -= s.size;
     r->part = r->left > 0 ? PART_CHUNK_HEADER : PART_END;

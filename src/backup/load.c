@@ -9,6 +9,7 @@
 #include "queue/backlog/backlog.h"
 #include "queue/jobs/schedule.h"
 #include "queue/message/ledger.h"
+#include "queue/record/early_layout.h"
 #include "queue/tenant/access.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
@@ -110,6 +111,7 @@ check_state(const struct backup_options *o, const struct loaded_backup *l)
     char fault[STATE_FAULT_BYTES];
     uint64_t digest = state_digest(l->state);
     balance_ledgers(o, l->state);
+    early_layout_convert(l->state);
     bool is_valid = state_check(l->state, fault) && state_check_ranges(l->state, fault);
     const char *wrong = is_valid ? NULL : fault;
     if (wrong == NULL && l->state->applied > l->info.index)

@@ -163,7 +163,8 @@ check_log(const struct disk_options *disk,
         unsigned long long index = trial->failures[0].index;
         st = ST_CORRUPT;
         (void)snprintf(v->error.text, sizeof v->error.text,
-                       "log entry %llu cannot be applied; to skip it, stop all nodes and "
+                       "log entry %llu cannot be applied; if another version of Holdfast wrote "
+                       "it, run that version; to skip it, stop all nodes and "
                        "run 'holdfastctl data skip-record --config FILE --index %llu' on "
                        "each; see SKIPPING A LOG RECORD in holdfast-cluster(7)",
                        index, index);
@@ -196,7 +197,8 @@ data_check(const struct data_options *options)
         bytes_fini(&l.out);
         return data_fail(st, &v.error);
     }
-    v.damaged_files += data_check_archives(options->dir, v.snapshot_index, found_cb, &l);
+    if (v.status != ST_VERSION)
+        v.damaged_files += data_check_archives(options->dir, v.snapshot_index, found_cb, &l);
     v.damaged_files +=
         data_check_backlog(&(struct backlog_check){.dir = options->dir,
                                                    .snapshot_index = v.snapshot_index,

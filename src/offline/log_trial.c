@@ -6,6 +6,7 @@
 #include "base/minmax.h"
 #include "base/now.h"
 #include "base/process/fault_signals.h"
+#include "queue/record/early_layout.h"
 #include "queue/record/format_version.h"
 #include "queue/record/record_skip.h"
 #include "queue/snapshot/snapshot_write.h"
@@ -61,6 +62,22 @@ log_trial_load_snapshot(const char *dir, uint64_t index, struct state **ret_stat
         return snapshot_loader_finish(loader, ret_state);
     snapshot_loader_free(loader);
     return st;
+}
+
+/* Returns true if the data is at most as recent as the early layout. If it fails, the likely cause is
+ * its age, and the version that wrote it can still read all its records. */
+static bool
+is_early(const struct applier *a)
+{
+    return !history_id_is_set(disk_entries_info(a->entries)->history) ||
+           (a->state != NULL && a->state->is_early);
+}
+
+static enum status
+refuse_early(struct applier *a)
+{
+    (void)snprintf(a->error->text, sizeof a->error->text, "%s", EARLY_LAYOUT_UNREADABLE);
+    return ST_VERSION;
 }
 
 /* Returns the copy of log entry a->next_index in which failing records are marked as
@@ -174,7 +191,7 @@ before_record_cb(void *ctx, const struct entry_reader *next)
     if (next_replacement(a) != NULL)
         entry_put_placeholder(a->entry.blob, bytes, a->state, next->timestamp_ms);
     const char *reason = state_missing_dependency(a->state, &record);
-    if (reason == NULL)
+    if (reason == NULL || is_early(a))
         return;
     describe(a->state, bytes, &record,
              next_failure(a->trial, &a->entry, a->state->applying.record, reason));
@@ -243,7 +260,8 @@ child_signal_cb(int number)
     child_failed_cb(child_applier, "applying it crashes the process");
 }
 
-static void __attribute__((noreturn)) run_child(struct applier *a)
+static void __attribute__((noreturn))
+run_child(struct applier *a)
 {
     static const int faults[] = {FAULT_SIGNALS};
     child_applier = a;
@@ -310,6 +328,8 @@ skip_in_entry(struct applier *a, struct rlog_entry *entry, struct failed_record 
                        entry->index);
         return ST_VERSION;
     }
+    if (is_early(a))
+        return refuse_early(a);
     if (bytes.size > 0) {
         describe(a->state, bytes, decoded == ST_OK ? &record : NULL, f);
         if (entry_skip_record(entry->blob, f->position))
@@ -380,12 +400,15 @@ load_state(struct applier *a, const char *dir, uint64_t snapshot_index)
     enum status st = log_trial_load_snapshot(dir, snapshot_index, &a->state);
     if (st == ST_OK)
         return ST_OK;
+    if (st == ST_CORRUPT && is_early(a))
+        return refuse_early(a);
     a->trial->is_snapshot_corrupt = st == ST_CORRUPT;
     (void)snprintf(a->error->text, sizeof a->error->text,
                    "the snapshot up to entry %" PRIu64 " cannot be loaded: %s", snapshot_index,
                    st == ST_VERSION
                        ? "it was written by a newer version of Holdfast; upgrade this node"
-                       : status_name(st));
+                   : st == ST_CORRUPT ? "it is corrupt, or another version of Holdfast wrote it"
+                                      : status_name(st));
     return st == ST_CORRUPT || st == ST_VERSION ? st : ST_IO;
 }
 

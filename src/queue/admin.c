@@ -139,7 +139,7 @@ queue_stats_row(const struct queue *q, const struct record_stats_row *row)
     /* A total falls if a failover has lost durability-0 messages. */
     for (enum stats_count i = 0; i < STATS_COUNTS; i++)
         stored.columns[STATS_FIRST_COUNT + i] = excess_u64(row->totals[i], q->stats_totals[i]);
-    stored.columns[STATS_INTERVAL] = q->settings[SETTING_STATS_FREQUENCY_SECS];
+    stored.columns[q->stats->columns - 1] = q->settings[SETTING_STATS_FREQUENCY_SECS];
     return stored;
 }
 

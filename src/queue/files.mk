@@ -59,6 +59,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/message/session.c \
 	src/queue/message/waiting.c src/queue/message/waiting.h \
 	src/queue/record/apply.c \
+	src/queue/record/early_layout.c src/queue/record/early_layout.h \
 	src/queue/record/format_version.c src/queue/record/format_version.h \
 	src/queue/record/record.c src/queue/record/record.h src/queue/record/record_codec.h \
 	src/queue/record/record_check.c src/queue/record/record_check.h \

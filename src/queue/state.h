@@ -67,6 +67,7 @@ struct apply_position {
     /* The record's number within the entry, from 1, or 0 while the entry header is
      * checked. */
     uint32_t record;
+    bool is_unknown; /* True if only a newer program can decode it. */
 };
 
 /* What the outcomes of all queues share (queue/message/outcomes.h). */
@@ -203,6 +204,7 @@ struct state {
     struct uuid max_untracked_id;
     struct tree handles; /* See queue/message/handle_index.h. */
     uint32_t snapshot_generation;
+    bool is_early; /* See queue/record/early_layout.h. */
     /* True if the leader of this epoch has begun a planned transfer and has not aborted it. */
     bool is_transferring;
     /* The epoch_floor_ms of the last epoch that has begun without a planned transfer. Snapshots have

@@ -1,4 +1,4 @@
-/* Chooses and adopts the history id (rules CHOOSE, ANNOUNCE, GATE_NEW, PROPOSED and UNRELATED in
+/* Chooses and adopts the history id (rules CHOOSE, ANNOUNCE, GATE_NEW, PROPOSED, UNRELATED and EARLY in
  * docs/internals/raft.md).
  *
  * A leader without an id proposes one in its EPOCH record. A node stores the first proposal that it
@@ -42,6 +42,43 @@ history_apply(struct replica *r, const struct rlog_entry *entry)
         return true;
     id.founding = proposal_of(entry);
     return !history_id_is_set(id) || rlog_set_history_id(r->rlog, id, false);
+}
+
+/* Returns false if a record cannot be decoded. Sets *is_early if one has the early layout. */
+static bool
+is_decodable(const struct rlog_entry *entry, bool *is_early)
+{
+    struct entry_reader reader = {0};
+    struct record record;
+    enum status st = entry_open(&reader, rlog_payload(entry));
+    while (st == ST_OK)
+        st = entry_next(&reader, &record);
+    *is_early |= reader.is_early;
+    return st == ST_NOTFOUND;
+}
+
+enum status
+replica_adopt_early_data(struct replica *r, uint64_t founding, uint64_t restored_index)
+{
+    struct history_id id = replica_history_id(r); /* `cluster recover` may have set its branch. */
+    struct rlog_status log;
+    struct rlog_entry entry;
+    if (history_id_is_set(id))
+        return ST_OK;
+    rlog_get_status(r->rlog, &log);
+    /* A snapshot without queues is the same in both layouts. */
+    bool is_early =
+        log.snapshot_index > restored_index && (r->state->is_early || r->state->queue_count == 0);
+    for (uint64_t i = log.applied_index + 1; i <= log.last_index; i++) {
+        if (!rlog_read_unapplied(r->rlog, i, &entry))
+            return ST_IO;
+        bool is_valid = entry.type != RLOG_COMMAND || is_decodable(&entry, &is_early);
+        blob_put(entry.blob);
+        if (!is_valid)
+            return ST_VERSION;
+    }
+    id.founding = founding | 1;
+    return !is_early || rlog_set_history_id(r->rlog, id, false) ? ST_OK : ST_IO;
 }
 
 /* Returns true if the log has the proposal from which `id` came. Only a leader without an id can

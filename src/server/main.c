@@ -226,15 +226,21 @@ static void
 assertion_failed_cb(void *ctx, const char *assertion)
 {
     struct node *n = ctx;
-    struct apply_position at = replica_state(n->replica)->applying;
+    const struct state *s = replica_state(n->replica);
+    struct apply_position at = s->applying;
     char consequence[400];
     if (at.index == 0)
         return;
-    (void)snprintf(consequence, sizeof consequence,
-                   "exiting; run 'holdfastctl data check %.200s', then 'holdfastctl data "
-                   "skip-record' as described under SKIPPING A LOG RECORD in "
-                   "holdfast-cluster(7)",
-                   n->config->data_dir);
+    if (at.is_unknown || s->is_early)
+        (void)snprintf(consequence, sizeof consequence,
+                       "exiting; %s version of Holdfast wrote this entry: run that version",
+                       at.is_unknown ? "a newer" : "an earlier");
+    else
+        (void)snprintf(consequence, sizeof consequence,
+                       "exiting; unless another version of Holdfast wrote this entry, run "
+                       "'holdfastctl data check %.200s', then 'holdfastctl data skip-record' as "
+                       "described under SKIPPING A LOG RECORD in holdfast-cluster(7)",
+                       n->config->data_dir);
     log_event(LOG_ERROR, "raft.apply_failed", "index=%llu record=%u assertion=%s consequence=%s",
               (unsigned long long)at.index, at.record, log_quote(assertion),
               log_quote(consequence));

@@ -261,6 +261,25 @@ has_ipv4(const struct config *c)
 }
 
 static enum status
+adopt_early_data(struct node *n)
+{
+    uint8_t cluster_id[DISK_CLUSTER_ID_BYTES];
+    config_cluster_id(n->config, cluster_id);
+    return replica_adopt_early_data(n->replica, get_u64(cluster_id), n->restored_index);
+}
+
+static void
+log_refusal(enum status st)
+{
+    const char *detail = st != ST_CORRUPT && st != ST_VERSION
+                             ? "the snapshot and the log cannot be opened"
+                             : "the files are intact, but this version of Holdfast cannot read "
+                               "their contents: if another version wrote them, run that version";
+    log_event(LOG_ERROR, "raft.refused", "status=%s detail=%s", log_quote(status_name(st)),
+              log_quote(detail));
+}
+
+static enum status
 open_replica(struct node *n)
 {
     const struct config *c = n->config;
@@ -312,8 +331,10 @@ open_replica(struct node *n)
     };
     enum status st = replica_open(&options, disk_rlog(n->disk), &callbacks, node_now_ms(),
                                   node_wall_ms(), &n->replica);
+    if (st == ST_OK)
+        st = adopt_early_data(n);
     if (st != ST_OK && !record_log_failure(n, st, ""))
-        log_event(LOG_ERROR, "raft.refused", "status=%s", log_quote(status_name(st)));
+        log_refusal(st);
     if (st != ST_OK)
         return st;
     uint64_t settings[SETTING_COUNT];

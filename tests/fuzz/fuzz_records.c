@@ -96,6 +96,7 @@ check_decoding(struct slice entry)
             require(lies_within(p->key, entry) && lies_within(p->body, entry));
             can_encode = can_encode && record_publish_is_intact(p);
         }
+        can_encode = can_encode && !reader.is_early; /* Nothing writes that layout. */
         if (can_encode)
             entry_add(&again, &record);
         has_create = has_create || record.type == RECORD_QUEUE_CREATE;

@@ -14,6 +14,7 @@ tests_unit_test_queue_SOURCES = \
 	tests/unit/queue/test_snapshot_invalid.c \
 	tests/unit/queue/test_undo.c \
 	tests/unit/queue/test_format_version.c \
+	tests/unit/queue/test_early_layout.c \
 	tests/unit/queue/test_model.c \
 	tests/unit/queue/test_record.c \
 	tests/unit/queue/test_salvage.c \

@@ -7,6 +7,7 @@
 #include "broker/backlog/backlog_reader.h"
 #include "broker/core/internal.h"
 #include "broker/operator/stats.h"
+#include "queue/record/early_layout.h"
 #include "queue/stats_history.h"
 
 #include <assert.h>
@@ -76,7 +77,10 @@ visit_block(const struct broker *b,
     uint64_t sealed_secs = block->message.ready_ms / 1000;
     if (sealed_secs < query->first_secs)
         return;
-    visit_rows(b, query, h, stats_block_rows(block->body, query->is_usage));
+    struct slice rows = stats_block_rows(block->body, query->is_usage);
+    struct stats_history *converted = query->is_usage ? NULL : early_layout_convert_block(rows);
+    visit_rows(b, query, h, converted != NULL ? stats_history_rows(converted) : rows);
+    stats_history_free(converted);
     /* A row is written within a day of its time, even if its timer is late. */
     query->is_complete =
         query->last.at_secs >= query->end_secs || sealed_secs >= query->end_secs + DAY_SECS;

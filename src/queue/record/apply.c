@@ -19,6 +19,7 @@
 #include "queue/message/outcomes.h"
 #include "queue/message/producer.h"
 #include "queue/metadata.h"
+#include "queue/record/early_layout.h"
 #include "queue/record/format_version.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/task.h"
@@ -491,6 +492,7 @@ state_apply_with(struct state *s,
         return;
     s->applying = (struct apply_position){.index = index};
     enum status status = entry_open(&reader, entry);
+    s->applying.is_unknown = status == ST_VERSION;
     assert(status == ST_OK && "the header of a committed entry cannot be decoded");
     assert(index > s->applied);
     assert(reader.timestamp_ms >= s->timestamp_ms &&
@@ -501,10 +503,13 @@ state_apply_with(struct state *s,
         status = entry_next(&reader, &record);
         if (status != ST_OK)
             break;
+        if (reader.is_early || s->is_early)
+            early_layout_before_record(s, &record, reader.is_early);
         state_apply_record(s, &record, reader.timestamp_ms);
     }
     if (!state_is_readable(s))
         return;
+    s->applying.is_unknown = status == ST_VERSION;
     assert(status != ST_VERSION && "decoding this record requires a newer version of the program");
     assert(status == ST_NOTFOUND && "a record of a committed entry cannot be decoded");
     s->applying.index = 0;

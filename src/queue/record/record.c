@@ -16,6 +16,7 @@
 #include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
 #include "queue/policy.h"
+#include "queue/record/early_layout.h"
 #include "queue/record/record_check.h"
 #include "queue/record/record_codec.h"
 #include "queue/task.h"
@@ -687,7 +688,9 @@ entry_next(struct entry_reader *r, struct record *ret_record)
     enum status status = code_fields(DECODER(&in), (size_t)(in.at - fields.data), ret_record);
     if (status != ST_OK)
         return status;
-    if (!reader_done(&in) || !record_is_valid(ret_record))
+    if (!reader_done(&in))
+        return early_layout_decode(r, fields, ret_record);
+    if (!record_is_valid(ret_record))
         return ST_CORRUPT;
     r->left--;
     return ST_OK;

@@ -179,6 +179,8 @@ struct entry_reader {
     uint64_t timestamp_ms;
     uint32_t left; /* The number of unread records. */
     bool is_sync;
+    bool is_early;  /* True once a record had the layout of queue/record/early_layout.h. */
+    bool is_padded; /* True in the reader with which that module decodes such a record. */
 };
 
 /* Decodes the entry header and prepares r, which borrows entry. Returns ST_VERSION for

@@ -100,9 +100,11 @@ digest_queue(const struct queue *q)
     h = digest_mix(h, q->next_session);
     h = digest_mix_bytes(digest_mix(h, q->stats->first_day), stats_history_rows(q->stats));
     h = digest_mix_bytes(digest_mix(h, q->usage->first_day), stats_history_rows(q->usage));
-    h = digest_mix(h, q->failed_deliveries);
-    for (enum stats_count i = 0; i < STATS_COUNTS; i++)
-        h = digest_mix(h, q->stats_totals[i]);
+    if (!q->state->is_early) {
+        h = digest_mix(h, q->failed_deliveries);
+        for (enum stats_count i = 0; i < STATS_COUNTS; i++)
+            h = digest_mix(h, q->stats_totals[i]);
+    }
     h = digest_mix(h, q->ledger.entered);
     for (unsigned i = 0; i < REMOVAL_REASONS; i++)
         h = digest_mix(h, q->ledger.removed[i]);

@@ -30,6 +30,7 @@
 #include "queue/message/producer.h"
 #include "queue/message/waiting.h"
 #include "queue/metadata.h"
+#include "queue/record/early_layout.h"
 #include "queue/record/format_version.h"
 #include "queue/record/record_check.h"
 #include "queue/shared_settings.h"
@@ -292,9 +293,12 @@ read_queue_body(struct state *s, struct reader *r, struct queue *q)
     q->ledger.entered = read_varint(r);
     ledger_removed_get(r, q->ledger.removed);
     drops_get(r, &q->drops);
-    q->failed_deliveries = read_varint(r);
-    for (enum stats_count i = 0; i < STATS_COUNTS; i++)
-        q->stats_totals[i] = read_varint(r);
+    early_layout_before_queue(s, q, slice_of(r->at, reader_left(r)));
+    if (!s->is_early) {
+        q->failed_deliveries = read_varint(r);
+        for (enum stats_count i = 0; i < STATS_COUNTS; i++)
+            q->stats_totals[i] = read_varint(r);
+    }
     bool has_pause = reader_left(r) > 0;
     uint8_t is_paused = has_pause ? read_u8(r) : 0;
     struct slice owner = read_slice(r, reader_left(r));

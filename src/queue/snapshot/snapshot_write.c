@@ -269,9 +269,11 @@ write_queue(struct snapshot *snapshot, const struct queue *q)
     bytes_put_varint(b, q->ledger.entered);
     ledger_removed_put(b, q->ledger.removed);
     drops_put(b, &q->drops);
-    bytes_put_varint(b, q->failed_deliveries);
-    for (enum stats_count i = 0; i < STATS_COUNTS; i++)
-        bytes_put_varint(b, q->stats_totals[i]);
+    if (!q->state->is_early) {
+        bytes_put_varint(b, q->failed_deliveries);
+        for (enum stats_count i = 0; i < STATS_COUNTS; i++)
+            bytes_put_varint(b, q->stats_totals[i]);
+    }
     if (q->is_paused || q->tenant->queue == 0)
         bytes_put_u8(b, q->is_paused);
     bytes_put_text(b, q->tenant->id);

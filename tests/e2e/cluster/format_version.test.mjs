@@ -86,7 +86,7 @@ test("a pre-release data directory is refused and left unchanged", () => {
     run("ctl", "holdfastctl", "cluster", "recover", "--yes", ...config),
   ]) {
     assert.ok(result.status > 0, result.stderr);
-    assert.match(result.stderr, /meta-1: written by a pre-release version of Holdfast.*create a new cluster/);
+    assert.match(result.stderr, /meta-1: written by a pre-release version of Holdfast.*run the version that wrote it/);
     assert.deepEqual(contents(), original);
   }
 });

@@ -456,6 +456,7 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_TASK_STEP:
         return fit_step(fit, q, &record->step);
     case RECORD_STATS_ROW:
+        record->stats.totals[STATS_FAILED] = q->failed_deliveries;
         return fit_row(fit, &record->stats.at_secs);
     case RECORD_USAGE_ROW:
         return fit_row(fit, &record->usage.at_secs);

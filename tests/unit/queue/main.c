@@ -21,6 +21,7 @@ main(void)
     srunner_add_suite(runner, suite_snapshot_invalid());
     srunner_add_suite(runner, suite_salvage());
     srunner_add_suite(runner, suite_format_version());
+    srunner_add_suite(runner, suite_early_layout());
     srunner_add_suite(runner, suite_msg_history());
     srunner_add_suite(runner, suite_outcomes());
     srunner_add_suite(runner, suite_bulk());

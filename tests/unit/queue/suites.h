@@ -16,6 +16,7 @@ Suite *suite_snapshot(void);
 Suite *suite_snapshot_invalid(void);
 Suite *suite_salvage(void);
 Suite *suite_format_version(void);
+Suite *suite_early_layout(void);
 Suite *suite_msg_history(void);
 Suite *suite_outcomes(void);
 Suite *suite_bulk(void);
