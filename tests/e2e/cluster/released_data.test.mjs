@@ -1,37 +1,48 @@
-// This version reads the data directory and the backup of every release (tests/fixtures/README.md).
+// This version reads the data directories and the backup of every released commit (tests/fixtures/README.md).
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { execFileSync, spawnSync } from "node:child_process";
+import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { readContents } from "../../fixtures/contents.mjs";
+import { MEMBER_SETTINGS, SPOOLED, readContents, spoolSubscriber } from "../../fixtures/contents.mjs";
+import { Connection } from "../lib/amqp.mjs";
 import { succeeds } from "../lib/fixture.mjs";
-import { Client, Cluster, printed, root, until } from "../lib/harness.mjs";
+import { Client, Cluster, printed, program, root, until } from "../lib/harness.mjs";
+import { poisonLog } from "../lib/poison.mjs";
 
+const ACCESS_DELETE = 41; // The type of that record.
 const fixtures = join(root, "tests/fixtures");
-const versions = readdirSync(fixtures).filter((name) => /^\d+\.\d+\.\d+$/.test(name));
+const names = readdirSync(fixtures).filter((name) => existsSync(join(fixtures, name, "expected.json")));
 
-// The cluster provides the configuration and new certificates. Each test replaces the data directory of its only node.
-let cluster, node, config, data, originalConfig;
+// The clusters provide the configuration and new certificates. Each test replaces the data directories of one of them.
+let single, triple;
+let cluster, node; // The cluster of the current test, and its first node.
 before(
   async () => {
-    cluster = await Cluster.up({ nodes: 1, set: { "drain-secs": 0 } });
-    [node] = cluster.info.nodes;
-    [config, data] = [join(node.dir, "holdfast.conf"), join(node.dir, "data")];
-    originalConfig = readFileSync(config, "utf8");
+    single = await Cluster.up({ nodes: 1, set: { "drain-secs": 0 } });
+    triple = await Cluster.up({ set: { "drain-secs": 0, "election-timeout-ms": 1000, ...MEMBER_SETTINGS } });
+    triple.run("down");
   },
   { timeout: 120000 },
 );
-after(() => cluster?.down());
+after(() => [single, triple].forEach((c) => c?.down()));
 
-/** Stops the node and deletes its data. If a token is given, the node's configuration gets that cluster token. */
-function resetNode(token) {
-  cluster.run("stop", "1");
-  rmSync(data, { recursive: true, force: true });
-  writeFileSync(
-    config,
-    token ? originalConfig.replace(/^cluster-token = .*$/m, `cluster-token = ${token}`) : originalConfig,
-  );
+const pathOf = (id, ...parts) => join(cluster.dir, `node${id}`, ...parts);
+const statusOf = (id) => cluster.ctl(id, "cluster", "status");
+const run = (dir, name, ...args) => spawnSync(program(dir, name), args, { encoding: "utf8", timeout: 60000 });
+const unpack = (file, dir) => execFileSync("tar", ["-xzf", file, "--no-same-owner", "--touch", "-C", dir]);
+
+/** Selects a cluster, stops it and deletes its data and logs. Its configuration gets the cluster token. */
+function reset(chosen, token) {
+  cluster = chosen;
+  [node] = cluster.info.nodes;
+  cluster.run("down");
+  for (const { id } of cluster.info.nodes) {
+    const config = readFileSync(pathOf(id, "holdfast.conf"), "utf8");
+    rmSync(pathOf(id, "data"), { recursive: true, force: true });
+    writeFileSync(pathOf(id, "log"), "");
+    writeFileSync(pathOf(id, "holdfast.conf"), config.replace(/^cluster-token = .*$/m, `cluster-token = ${token}`));
+  }
 }
 
 /** Returns `actual` without the object fields that `expected` lacks, because a later version may report more fields. */
@@ -80,8 +91,18 @@ async function useRound(
   );
 }
 
-async function startAndCheck({ contents, rounds, access_key: key }) {
-  cluster.run("start", "1");
+async function readSpool(round, key) {
+  const connection = await Connection.open(node.amqp, { key, container_id: round });
+  const subscriber = await connection.receiver("", spoolSubscriber(round));
+  for (const body of SPOOLED) {
+    const message = await subscriber.receive();
+    assert.equal(message.body, body);
+    message.delivery.accept();
+  }
+  await connection.close();
+}
+
+async function checkContents({ contents, rounds, access_key: key }) {
   const actual = readContents(node.socket);
   // The node may have appended events and statistics since the generator read them.
   const truncate = (lists, known, names) => names.forEach((name) => lists[name].splice(known[name].length));
@@ -89,29 +110,130 @@ async function startAndCheck({ contents, rounds, access_key: key }) {
   for (const [queue, known] of Object.entries(contents.details))
     truncate(actual.details[queue], known, ["stats", "usage"]);
   assert.deepEqual(withKnownFields(actual, contents), contents);
-  for (const [round, values] of Object.entries(rounds)) await useRound(round, values, key);
+  for (const [round, values] of Object.entries(rounds)) {
+    await useRound(round, values, key);
+    if (`${round}-spooled` in contents.topics) await readSpool(round, key);
+  }
 }
 
-test("the fixtures of the first release exist", () => assert.ok(versions.includes("0.1.0")));
+function expectIntact(id) {
+  const { ok, starts, rejoining } = JSON.parse(printed("--json", "data", "check", pathOf(id, "data")));
+  assert.deepEqual({ ok, starts, rejoining }, { ok: true, starts: true, rejoining: false });
+}
 
-for (const version of versions) {
-  const file = (name) => join(fixtures, version, name);
-  const expected = JSON.parse(readFileSync(file("expected.json"), "utf8"));
-
-  test(`a node starts from a data directory of version ${version} and has all its contents`, async () => {
-    resetNode(expected.cluster_token);
-    execFileSync("tar", ["-xzf", file("data.tar.gz"), "--no-same-owner", "--touch", "-C", node.dir]);
-    const { ok, starts, recovering } = JSON.parse(printed("--json", "data", "check", data));
-    assert.deepEqual({ ok, starts, recovering }, { ok: true, starts: true, recovering: false });
-    await startAndCheck(expected);
+/** Waits until the nodes vote, and have the same history id and state. */
+const converged = (ids) =>
+  until(() => {
+    const views = ids.map((id) => {
+      const { ready, recovering, history } = statusOf(id);
+      assert.deepEqual({ ready, recovering }, { ready: true, recovering: false });
+      return [history, cluster.ctl(id, "cluster", "digest").digest];
+    });
+    for (const view of views) assert.deepEqual(view, views[0]);
+    return true;
   });
 
-  test(`a backup of version ${version} is restored with all its contents`, async () => {
-    resetNode();
-    printed("restore", file("backup"), "--config", config);
-    await startAndCheck(expected);
+const startAll = (ids) => Promise.all(ids.map((id) => cluster.command("start", String(id))));
+
+async function checkMembers(file, expected) {
+  reset(triple, expected.cluster_token);
+  for (const id of [1, 2, 3]) unpack(file(`node${id}.tar.gz`), pathOf(id));
+  for (const id of [1, 2, 3]) expectIntact(id);
+  cluster.run("start", "1");
+  cluster.run("kill", "1"); // The first start has not reached a leader.
+  await startAll([1, 2, 3]);
+  await converged([1, 2, 3]);
+  for (const id of [1, 2, 3]) assert.doesNotMatch(readFileSync(pathOf(id, "log"), "utf8"), /node\.empty_data_dir/);
+
+  // Only node 1 has a snapshot. It sends that snapshot and the entries after it to an empty node.
+  await cluster.leadBy(1);
+  cluster.run("stop", "3");
+  rmSync(pathOf(3, "data"), { recursive: true });
+  printed("data", "init", "--config", pathOf(3, "holdfast.conf"));
+  await startAll([3]);
+  await converged([1, 2, 3]);
+  assert.match(readFileSync(pathOf(3, "log"), "utf8"), /event=snapshot\.restored/);
+  await cluster.leadBy(3);
+  await checkContents(expected);
+
+  cluster.run("kill", "3");
+  await cluster.waitLeader(3);
+  await converged([1, 2]);
+}
+
+test("the fixtures of the first released commits exist", () => {
+  for (const commit of ["fb7bd1db0", "a4eb0e1b2"])
+    assert.ok(names.includes(commit) && names.includes(`${commit}-members`));
+});
+
+for (const name of names) {
+  const file = (base) => join(fixtures, name, base);
+  const expected = JSON.parse(readFileSync(file("expected.json"), "utf8"));
+
+  if (existsSync(file("node1.tar.gz")))
+    test(`a cluster starts from the data directories of ${name} and has all their contents`, { timeout: 240000 }, () =>
+      checkMembers(file, expected),
+    );
+  else
+    test(`a node starts from the data directory of ${name} and has all its contents`, async () => {
+      reset(single, expected.cluster_token);
+      unpack(file("data.tar.gz"), node.dir);
+      expectIntact(1);
+      cluster.run("start", "1");
+      cluster.run("kill", "1"); // The log now ends with entries of this version.
+      expectIntact(1);
+      cluster.run("start", "1");
+      await checkContents(expected);
+    });
+
+  test(`the backup of ${name} is restored with all its contents`, async () => {
+    reset(single, "0123456789abcdef".repeat(4));
+    printed("restore", file("backup"), "--config", pathOf(1, "holdfast.conf"));
+    cluster.run("start", "1");
+    await checkContents(expected);
     // This queue has settings from the configuration file that are below the range for clients.
     cluster.ctl(1, "queue", "restore", "log-states", file("backup"), "--as", "copy");
     assert.equal(cluster.ctl(1, "queue", "show", "copy").messages, expected.contents.queues["log-states"].messages);
   });
 }
+
+/** Checks that the node and the offline commands blame the version, and keep the node's term, vote and files. */
+function expectRefused(id) {
+  const config = ["--config", pathOf(id, "holdfast.conf")];
+  const kept = () =>
+    readdirSync(pathOf(id, "data"), { recursive: true })
+      .filter((name) => /^meta-|^(snapshots|archive|backlog)\//.test(name))
+      .sort()
+      .map((name) => {
+        const bytes = readFileSync(pathOf(id, "data", name));
+        // Each start increments the sequence number of a meta file, which changes its checksum.
+        return [name, (name.startsWith("meta-") ? bytes.subarray(24, 124) : bytes).toString("base64")];
+      });
+  const lastIndex = () =>
+    JSON.parse(run("ctl", "holdfastctl", "--json", "data", "check", pathOf(id, "data")).stdout).last_index;
+  const original = [kept(), lastIndex()];
+  for (const { status, stdout, stderr } of [
+    run("server", "holdfastd", ...config),
+    run("ctl", "holdfastctl", "data", "check", pathOf(id, "data")),
+    run("ctl", "holdfastctl", "data", "skip-record", "--index", "2", "--rejoin", "--yes", ...config),
+  ]) {
+    assert.equal(status, 1, stderr);
+    assert.match(stdout + stderr, /run (the version that wrote it|that version)/);
+    assert.doesNotMatch(stdout + stderr, /damaged|skip-record|quarantine/i);
+  }
+  assert.deepEqual([kept(), lastIndex()], original);
+}
+
+test("a snapshot from before the first released commit is refused because of its version", () => {
+  reset(single, readFileSync(join(fixtures, "unreleased/cluster-token"), "utf8").trim());
+  unpack(join(fixtures, "unreleased/data.tar.gz"), node.dir);
+  expectRefused(1);
+});
+
+test("an early log with a record that does not decode is refused because of its version", () => {
+  const file = (base) => join(fixtures, "fb7bd1db0-members", base);
+  reset(triple, JSON.parse(readFileSync(file("expected.json"), "utf8")).cluster_token);
+  unpack(file("node3.tar.gz"), pathOf(3));
+  poisonLog(pathOf(3, "data"), ACCESS_DELETE, "log-deleted", (fields) => fields[0]++);
+  expectRefused(3);
+});

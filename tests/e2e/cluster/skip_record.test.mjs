@@ -6,6 +6,7 @@ import { copyFileSync, readFileSync, readdirSync, rmSync, writeFileSync } from "
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { Cluster, crc32c, program, until } from "../lib/harness.mjs";
+import { poisonLog } from "../lib/poison.mjs";
 import { EARLY, Topics, numbered } from "../lib/subscriptions.mjs";
 
 const [QUEUE_CREATE, PUBLISH, ACCESS_SET] = [3, 7, 40]; // record types
@@ -37,33 +38,7 @@ const segments = (id, dir = "") =>
 const quarantines = (id) => readdirSync(path(id, "data")).filter((name) => name.startsWith("quarantine-"));
 const summary = (records) => records.map((r) => [r.type, r.id ?? r.queue]);
 
-/** Calls edit(fields, entry) on the first record of that type which contains `text`, repairs the checksums, and returns the entry's index. */
-function poison(id, type, text, edit) {
-  for (const name of segments(id)) {
-    const file = readFileSync(path(id, "data", "log", name));
-    for (
-      let at = 64;
-      at + 48 <= file.length && file[at + 12] >= 1 && file[at + 12] <= 3;
-      at += 48 + Math.ceil(file.readUInt32LE(at + 4) / 8) * 8
-    ) {
-      const entry = file.subarray(at + 48, at + 48 + file.readUInt32LE(at + 4));
-      for (
-        let record = 16;
-        file[at + 12] === 1 && record < entry.length;
-        record += 5 + entry.readUInt32LE(record + 1)
-      ) {
-        const fields = entry.subarray(record + 9, record + 5 + entry.readUInt32LE(record + 1));
-        if (entry[record] !== type || !fields.includes(text)) continue;
-        edit(fields, entry);
-        file.writeUInt32LE(crc32c(entry), at + 8);
-        file.writeUInt32LE(crc32c(Buffer.concat([file.subarray(24, 32), file.subarray(at + 4, at + 48)])), at);
-        writeFileSync(path(id, "data", "log", name), file);
-        return Number(file.readBigUInt64LE(at + 24));
-      }
-    }
-  }
-  throw new Error(`node ${id} has no record with "${text}"`);
-}
+const poison = (id, ...how) => poisonLog(path(id, "data"), ...how);
 
 /** Gives an access key an expiry time for an old secret that it does not have. The decoder rejects that. */
 const poisonKey = (id, name) =>
