@@ -91,6 +91,7 @@ reason_put(const struct request *request, struct bytes *out)
         break;
     case FAILURE_FLAG:
         bytes_put_text(out, is_command(request, ADMIN_GETUSAGE) ? "Invalid totals, "
+                            : is_command(request, ADMIN_ADDMSG) ? "Invalid extended, "
                                                                 : "Invalid average, ");
         bytes_put_text(out, reply->number == 0 ? "not specified." : "must be boolean.");
         break;

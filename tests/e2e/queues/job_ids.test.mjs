@@ -208,6 +208,8 @@ test("addmsg with extended names an unknown field and stores nothing, and withou
     assert.equal(status, 400);
   }
   assert.equal((await admin.ask({ ...request, ["é".repeat(99)]: 1 })).code, 400);
+  for (const extended of ["true", 1, null])
+    assert.match((await admin.ask({ ...request, extended })).reason, /^Invalid extended, must be boolean/);
   assert.equal((await t.show("spelled")).messages, 0);
   for (const more of [
     { publisherkey: "k", dedupid: "d", delay: 60 },
