@@ -51,9 +51,12 @@ note_publishing(const struct notes *n, const uint64_t *v)
         note(n, SETTING_DELAY_SECS, BIT(RETENTION_SECS),
              " is not below retention-secs: messages that are sent directly to this queue with "
              "this delay are rejected or expire undelivered until you change one of them");
-    if (v[SETTING_DEFAULT_DURABILITY] == 0 && v[SETTING_CONTENT_DEDUP] != 0)
+    if (v[SETTING_DEFAULT_DURABILITY] == 0 && n->q->kind == KIND_TOPIC)
+        note(n, SETTING_DEFAULT_DURABILITY, 0,
+             "=0 means 1 in a topic, whose messages are always written to disk");
+    else if (v[SETTING_DEFAULT_DURABILITY] == 0 && v[SETTING_CONTENT_DEDUP] != 0)
         note(n, SETTING_DEFAULT_DURABILITY, BIT(CONTENT_DEDUP),
-             "=0 has no effect with content-dedup=yes, which needs durability 1: set "
+             "=0 means 1 with content-dedup=yes, which writes every message to disk: set "
              "content-dedup=no");
     if (v[SETTING_CONTENT_DEDUP] != 0 && n->q->kind == KIND_SUBSCRIPTION)
         note(n, SETTING_CONTENT_DEDUP, 0,
@@ -152,6 +155,26 @@ note_dead_letters(const struct notes *n, const uint64_t *v)
         note(n, SETTING_DLQ_RETENTION_SECS, policies | BIT(DEAD_LETTER_QUEUE), text);
 }
 
+/* The messages of a subscription and its dead letters come from a topic, and so are durable. */
+static void
+note_durability(const struct notes *n, const uint64_t *v)
+{
+    const char *const text = " has no effect on messages with default-durability=0, which never "
+                             "become dead letters: set default-durability=2";
+    const uint64_t partners = BIT(DEFAULT_DURABILITY) | BIT(CONTENT_DEDUP);
+    if (v[SETTING_DEFAULT_DURABILITY] != 0 || v[SETTING_CONTENT_DEDUP] != 0 ||
+        n->q->kind != KIND_QUEUE)
+        return;
+    if (n->q->target != NULL)
+        note(n, SETTING_DEAD_LETTER_QUEUE, partners, text);
+    if (v[SETTING_DLQ_RETENTION_SECS] != 0)
+        note(n, SETTING_DLQ_RETENTION_SECS, partners, text);
+    if (v[SETTING_ON_EXHAUSTED] == POLICY_DEAD_LETTER)
+        note(n, SETTING_ON_EXHAUSTED, partners, text);
+    if (v[SETTING_ON_REJECT] == POLICY_DEAD_LETTER)
+        note(n, SETTING_ON_REJECT, partners, text);
+}
+
 static void
 note_retention(const struct notes *n, const uint64_t *v)
 {
@@ -210,6 +233,7 @@ setting_notes_put(struct bytes *out,
     note_delivery(&n, q->values);
     note_retries(&n, q->values);
     note_dead_letters(&n, q->values);
+    note_durability(&n, q->values);
     note_retention(&n, q->values);
     note_limits(&n, q->values);
     note(&n, SETTING_LOG_LEVEL, 0,

@@ -76,9 +76,14 @@ const NOTED = [
   ],
   [
     "default-durability=0 content-dedup=yes",
-    /default-durability=0 has no effect .*: set content-dedup=no/,
+    /default-durability=0 means 1 with content-dedup=yes.*: set content-dedup=no/,
     "content-dedup=no",
   ],
+  ...["dead-letter-queue=failed", "dlq-retention-secs=7d", "on-exhausted=dead", "on-reject=dead"].map((setting) => [
+    `default-durability=0 ${setting}`,
+    new RegExp(`${setting.split("=")[0]} has no effect .* default-durability=0.*: set default-durability=2`),
+    "default-durability=1",
+  ]),
   ["delay-secs=9 retention-secs=9", /delay-secs is not below retention-secs/, "retention-secs=unlimited"],
   [
     "message-ttl-ms=0",
@@ -116,7 +121,7 @@ test("a change that takes away the effect of another setting gets its note", asy
   const planned = { settings: pairs("dlq-retention-secs=7d delivery-burst=5 dead-letter-queue=planned") };
   assert.match(
     await apply({ queues: { filed: planned, planned: {} } }),
-    /queues\.filed: delivery-burst [^]*dlq-retention-secs /,
+    /queues\.filed: delivery-burst .*\n.*queues\.filed: dlq-retention-secs /,
   );
 });
 
@@ -141,6 +146,12 @@ test("dlq-retention-secs gets a note wherever the failed messages escape it, and
   assert.equal((await t.json("subscription set cms dlq-retention-secs=3")).note, undefined);
   assert.equal((await t.show("cms.dlq")).settings["retention-secs"], 3);
   assert.match((await t.json("subscription set cms content-dedup=yes")).note, /set content-dedup on the topic/);
+});
+
+test("a topic's default-durability=0 means 1 whatever content-dedup is", async () => {
+  const note = /^default-durability=0 means 1 in a topic[^\n]*$/;
+  assert.match((await t.json("topic create brief default-durability=0")).note, note);
+  assert.match((await t.json("topic create unique default-durability=0 content-dedup=yes")).note, note);
 });
 
 test("a topic without an archive gets notes", async () => {

@@ -380,6 +380,17 @@ withhold(struct run *r, struct definition *d, const char *warning)
     d->is_withheld = true;
 }
 
+/* Names the object in each line, because the notes of many objects follow each other. */
+static void
+print_notes(const struct run *r, const struct definition *d, struct slice notes)
+{
+    while (notes.size > 0) {
+        const struct slice line = split_next(&notes, '\n');
+        ctl_note(r->o, "%s.%s: %.*s", d->section->name, d->node->key, (int)line.size,
+                 (const char *)line.data);
+    }
+}
+
 static bool
 result_cb(const struct definitions_pass *pass, struct definition *d, const struct json_node *result)
 {
@@ -395,9 +406,8 @@ result_cb(const struct definitions_pass *pass, struct definition *d, const struc
                 "%s", json_tree_get(failure, "error")->text);
         return pass->is_dry_run && r->error_count < ERRORS_MAX;
     }
-    if (pass->is_dry_run && json_tree_has(result, "note"))
-        ctl_note(r->o, "%s.%s: %s", d->section->name, d->node->key,
-                 json_tree_get(result, "note")->text);
+    if (pass->is_dry_run)
+        print_notes(r, d, slice_from_text(json_tree_get(result, "note")->text));
     /* The leader also withholds a key that was revoked after the dry run. */
     if ((pass->is_dry_run || d->section->has_secrets) && json_tree_has(result, "warning")) {
         if (r->o->is_startup) {
