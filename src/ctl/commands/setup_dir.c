@@ -542,10 +542,13 @@ put_supplied(const struct options *o,
 {
     char reason[SETUP_REASON_BYTES];
     const struct setup_pair *ca = is_node ? &d->cluster_ca : &d->ca;
+    struct bytes key = {0};
     enum ctl_exit code = read_part(o, d->certs, name, "pem", pem);
-    bytes_put_u8(pem, '\n');
     if (code == CTL_DONE)
-        code = read_part(o, d->certs, name, "key", pem);
+        code = read_part(o, d->certs, name, "key", &key);
+    bytes_printf(pem, "\n%s%c", text_of(&key), 0);
+    pem->size--;
+    bytes_fini(&key);
     if (code == CTL_DONE &&
         !setup_verify(text_of(pem), text_of(&ca->cert), covered, is_node, reason))
         return ctl_fail(o, CTL_FAILED,

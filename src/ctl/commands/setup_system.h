@@ -13,7 +13,7 @@
 
 /* Returns true if the directory dir has an entry with this name. */
 bool setup_exists(const char *dir, const char *name);
-/* Appends the file dir/name to out. The contents are followed by a NUL, which out->size
+/* Reads the text file dir/name into the empty buffer out. A NUL follows the contents, which out->size
  * does not count. A missing file is an error. */
 enum ctl_exit
 setup_read(const struct options *o, const char *dir, const char *name, struct bytes *out) MUST_USE;
