@@ -441,7 +441,8 @@ check_not_secret(struct reading *r, const struct key *key, const char *value)
     struct slice id, secret;
     bool is_key = key->offset == offsetof(struct config, one_time_key_file) &&
                   config_parse_access_key(value, &id, &secret);
-    return !(is_key || secret_is_pem(value)) ||
+    bool is_path = key->values != NULL && strcmp(key->values, "path") == 0;
+    return !(is_key || (is_path && secret_is_pem(value))) ||
            fail(r, "%s: the value is the contents of a file: save it in one, and give its path",
                 key->name);
 }

@@ -35,9 +35,9 @@ struct key {
     bool is_required;
     uint64_t default_number;  /* The default of a KEY_NUMBER, KEY_SWITCH or KEY_LEVEL. */
     const char *default_text; /* The default of a KEY_TEXT, or NULL. */
+    const char *values;       /* What a text contains, such as "path". */
     /* Only the documents use the remaining fields. */
     bool is_computed;   /* True if code computes the default, which `help` then explains. */
-    const char *values; /* What a text contains, such as "path". */
     const char *help;   /* The summary in docs/reference/settings.md. NULL hides the key. */
     const char *manual; /* The complete rules for holdfast.conf(5), or NULL if `help` has them. */
 };
