@@ -138,6 +138,8 @@ is_template(struct slice text)
 static bool
 is_assignment(struct slice text)
 {
+    if (slice_contains(text, slice_from_text("HOLDFAST_ACCESS_KEY")))
+        return true;
     (void)slice_skip_prefix(&text, "export ");
     size_t size = span(text, NAME_BYTES);
     return size > 0 && size + 1 < text.size && memchr(text.data, '_', size) != NULL &&
