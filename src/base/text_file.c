@@ -44,12 +44,19 @@ text_file_read(const char *path, size_t max_bytes, struct bytes *out)
     int error = errno;
     enum status cleaned = text_file_clean(out);
     errno = error;
+    /* A CR that more text follows is meant as a line end, so a comment would hide that text. */
+    const char *at = (const char *)out->data;
+    for (; cleaned == ST_OK && (at = strchr(at, '\r')) != NULL; at++)
+        if (strcspn(at + 1, "\r\n") > 0)
+            cleaned = ST_CORRUPT;
     return read != ST_OK ? read : cleaned;
 }
 
 const char *
 text_file_error(enum status status)
 {
+    if (status == ST_CORRUPT)
+        return "the file has a CR without an LF: save the file with LF or CRLF line ends";
     return status == ST_INVALID ? "the file " TEXT_FILE_NUL_RULE
                                 : strerror(status == ST_RANGE ? EFBIG : errno);
 }

@@ -18,8 +18,8 @@ bool text_file_trim_line(struct slice *line, bool is_first) MUST_USE;
 enum status text_file_clean(struct bytes *text) MUST_USE;
 
 /* Reads a file into the empty buffer `out`, and applies text_file_clean(), also after a failure.
- * Returns ST_RANGE if the file is longer than max_bytes, ST_INVALID if it contains a NUL, or ST_IO
- * with errno set. */
+ * Returns ST_RANGE if the file is longer than max_bytes, ST_INVALID if it contains a NUL,
+ * ST_CORRUPT if a CR stands inside a line, or ST_IO with errno set. */
 enum status text_file_read(const char *path, size_t max_bytes, struct bytes *out) MUST_USE;
 
 /* Returns the cause of a failure of text_file_read() as a text. Uses errno. */

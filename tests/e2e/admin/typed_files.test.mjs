@@ -110,6 +110,8 @@ test("each part of the output of key create gives the same key", async () => {
     succeeds(check({ HOLDFAST_INITIAL_ADMIN_KEY_FILE: write(text) }));
   }
   fails(applyKey("other", { "secret-file": write(line) }), /id of another key/);
+  for (const text of [`set ${line}`, `- ${line}`, line.replace("=", " = "), line.replace("=", ": ")])
+    fails(applyKey("app", { "secret-file": write(text) }), /NAME=VALUE/);
   assert.ok(await logsIn("app", secret));
 });
 
@@ -147,6 +149,28 @@ test("holdfast.conf may come from Windows, and quotes or a comment are refused w
   ])
     fails(check({}, `${line}\n${others}`), cause);
   fails(check({ HOLDFAST_DATA_DIR: '"/x/data"' }), /HOLDFAST_DATA_DIR: the value is in quotes/);
+});
+
+test("a long name is not mistaken for the contents of a file", () => {
+  succeeds(check({ HOLDFAST_CLUSTER_NAME: `production/${"a".repeat(53)}` }));
+});
+
+test("a file whose lines end in CR is refused with that cause", () => {
+  const cause = /has a CR without an LF: save the file with LF or CRLF line ends/;
+  fails(check({}, `# Node 1\n${config}`.replaceAll("\n", "\r")), cause);
+  fails(ctl(["notify", "--test", "--config", write(`# Mail\rHOLDFAST_SMTP_PASSWORD=${SECRET}\r\n`)]), cause);
+  // The shell's $(cat FILE) leaves the CR of the last line.
+  succeeds(check({ HOLDFAST_INITIAL_ADMIN_KEY_FILE: write(`admin:${SECRET}\r`) }));
+});
+
+test("setup takes a certificate and a key from Windows", () => {
+  const own = join(home, "own");
+  succeeds(ctl(["cert", "ca", own]));
+  const signer = ["--ca-cert", join(own, "ca.pem"), "--ca-key", join(own, "ca.key")];
+  succeeds(ctl(["cert", "server", "--dns", "a.example", ...signer, "--out", own]));
+  for (const name of ["ca.pem", "server.pem", "server.key"])
+    write(windows(readFileSync(join(own, name), "utf8")), `own/${name}`);
+  succeeds(ctl(["setup", "create", "a.example", "--dir", "from-windows", "--certs", own, "--no-host-check"]));
 });
 
 test("allowed-origins takes commas", async () => {
