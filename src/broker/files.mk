@@ -98,6 +98,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/lifecycle/rewind.c src/broker/lifecycle/rewind.h \
 	src/broker/lifecycle/temporary.c src/broker/lifecycle/temporary.h \
 	src/broker/lifecycle/topics.c src/broker/lifecycle/topics.h \
+	src/broker/operator/as_of.c src/broker/operator/as_of.h \
 	src/broker/operator/bulk.c \
 	src/broker/operator/dead_letter_notes.c src/broker/operator/dead_letter_notes.h \
 	src/broker/operator/deletion_warning.c src/broker/operator/deletion_warning.h \

@@ -9,13 +9,14 @@ const EXIT_REFUSED = 7;
 export class ApiError extends Error {
   /**
    * status is the HTTP status, or 0 if there was no response. exit and code are the command's exit status and error
-   * code, if they are known.
+   * code, if they are known. outdated is the member of that name in the reply.
    */
-  constructor(status, message, exit, code) {
+  constructor(status, message, exit, code, outdated) {
     super(sentence(message));
     this.status = status;
     this.exit = exit;
     this.code = code;
+    this.outdated = outdated;
   }
 
   /** True if the server rejected the command, which then had no effect. After other errors it may have run. */
@@ -100,6 +101,7 @@ async function request(path, options, key = storedKey()) {
     reply.error ?? `the node responded with HTTP status ${response.status}`,
     reply.exit,
     reply.code,
+    reply.outdated,
   );
 }
 

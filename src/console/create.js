@@ -5,7 +5,8 @@ import { h } from "./dom.js";
 import { count, route, splitHost } from "./format.js";
 import { chosenHost, hasHosts } from "./hosts.js";
 import { buttonRow, confirmAction, button, closeButton, copyButton, detailList, field, form } from "./parts.js";
-import { openDialog } from "./screen.js";
+import { countAndAsk } from "./question.js";
+import { action, openDialog } from "./screen.js";
 import { subscriptionFields, withoutUnusedScope } from "./subscriptions.js";
 
 function showCreated(created) {
@@ -49,25 +50,30 @@ export function openNewSubscriptionDialog(topic) {
   openCreateDialog("subscription", { topic, vhost: splitHost(topic)[0] }, subscriptionFields);
 }
 
-/** Returns a delete button that requires confirmation. contents describes the data that will be lost, and delayed is
- * the number of delayed messages that may need the object. */
-export function deleteButton(kind, name, contents, delayed = 0) {
-  const confirmation = {
-    title: `Delete the ${kind} ${name}?`,
-    text: [
-      kind === "topic" && "Its subscribed queues remain, but lose their lag. ",
-      kind === "exchange"
-        ? "Its bound queues remain. "
-        : "Its credentials are revoked and its clients are disconnected. ",
-      delayed > 0 && `Up to ${count(delayed, "delayed message")} will reach no queue, and be deleted when due. `,
-      "This cannot be undone.",
-    ],
-    verb: `Delete it with ${contents}`,
-    async work() {
-      await runCommand(`${kind}/delete`, { name });
-      location.hash = route(["topic", "exchange"].includes(kind) ? "topics" : "queues");
-      return `Deleted ${name}.`;
-    },
-  };
-  return buttonRow(button(`Delete this ${kind}`, () => confirmAction(confirmation)));
+/** Returns a delete button that requires confirmation. contents describes what a topic or exchange loses. */
+export function deleteButton(kind, name, contents) {
+  function ask({ messages, lag, exchange_delayed: delayed }, answer, outdated) {
+    // A busy queue could never be deleted if the second question also excluded new messages.
+    const force = outdated === "messages";
+    confirmAction({
+      title: `Delete the ${kind} ${name}?`,
+      text: [
+        kind === "topic" && "Its subscribed queues remain, but lose their lag. ",
+        kind === "exchange"
+          ? "Its bound queues remain. "
+          : "Its credentials are revoked and its clients are disconnected. ",
+        delayed > 0 && `Up to ${count(delayed, "delayed message")} will reach no queue, and be deleted when due. `,
+        force && "All messages that still arrive are deleted too. ",
+        "This cannot be undone.",
+      ],
+      verb: `Delete it with ${contents ?? count(messages + lag, "message") + (force ? " or more" : "")}`,
+      async work() {
+        await answer({ force });
+        location.hash = route(["topic", "exchange"].includes(kind) ? "topics" : "queues");
+        return `Deleted ${name}.`;
+      },
+    });
+  }
+  const open = action(() => countAndAsk(`${kind}/delete`, { name }, ask));
+  return buttonRow(button(`Delete this ${kind}`, open));
 }

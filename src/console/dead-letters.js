@@ -19,6 +19,7 @@ import {
   table,
   withCommands,
 } from "./parts.js";
+import { countAndAsk } from "./question.js";
 import { isRedriving } from "./tasks.js";
 import { action, closeDialog, openDialog, showToast } from "./screen.js";
 import { confirmTransfer, matchFilter } from "./transfer.js";
@@ -66,15 +67,14 @@ function groupNote({ reason, text, example, retried, retried_ms }) {
 /** Returns the sentences that say where redriven messages go, and when they are delivered. */
 function destinationEffects(queue, group, total) {
   const subject = count(total, "message goes", "messages go");
-  const later = total > MAX_REDRIVE_COUNT ? " Messages that are dead-lettered before you start are included." : "";
   if (group?.origin && group.origin !== queue.queue)
     return [
-      `${subject} back to ${group.origin === "*" ? "the queue of origin" : group.origin}.${later}`,
+      `${subject} back to ${group.origin === "*" ? "the queue of origin" : group.origin}.`,
       "The original exchange and routing key are restored. No other queue gets a copy.",
     ];
   const behind = queue.waiting > 0 ? `, behind the ${number(queue.waiting)} that are waiting` : "";
   return [
-    `${subject} back to ${queue.queue}${behind}.${later}`,
+    `${subject} back to ${queue.queue}${behind}.`,
     queue.consumers + queue.polls + queue.leases.count > 0
       ? "Consumers receive them as capacity becomes available."
       : "No consumer is connected, so they will wait.",
@@ -119,21 +119,17 @@ function remainingText({ remaining = 0, remaining_in_flight: inFlight = 0, forwa
  * goes to group.holder if there is one. `reasons` are the groups to show, if the queue does not hold them itself.
  */
 export function redriveHandler(name, group, reasons) {
-  const request = { queue: group?.holder ?? name, filter: group?.filter };
+  const request = { queue: group?.holder ?? name, filter: group?.filter, all: true };
 
   // A large redrive runs as a task, which can be stopped.
-  async function start(howMany, confirmation) {
-    const amount = howMany > MAX_REDRIVE_COUNT ? { all: true } : { count: howMany };
-    const reply = await runCommand("dlq/redrive", { ...request, ...amount, ...confirmation });
+  async function start(answer, howMany, confirmation) {
+    const amount = howMany > MAX_REDRIVE_COUNT ? {} : { all: undefined, count: howMany };
+    const reply = await answer({ ...amount, ...confirmation });
     if (reply.state === "running") return "The redrive has started. You can stop it at any time.";
     return `${count(reply.redriven, "message is", "messages are")} back in ${reply.to ?? "the queue"}. ${reply.failure ?? remainingText(reply)}`.trim();
   }
 
-  return action(async () => {
-    const [queue, dryRun] = await Promise.all([
-      runCommand("queue/inspect", { name }),
-      runCommand("dlq/redrive", { ...request, all: true, "dry-run": true }),
-    ]);
+  function ask(queue, dryRun, answer) {
     const { redriven: total, warning } = dryRun;
     const remainder = remainingText(dryRun);
     if (total === 0) return showToast(`No dead letters can be redriven. ${remainder}`.trim());
@@ -148,15 +144,18 @@ export function redriveHandler(name, group, reasons) {
         "Delivery counts are reset. Messages that fail again are dead-lettered again.",
       ],
       details: () => selectedReasons(queue, group, reasons ?? queue.reasons, total),
-      start,
+      start: (howMany, confirmation) => start(answer, howMany, confirmation),
     });
+  }
+
+  return action(async () => {
+    const queue = await runCommand("queue/inspect", { name });
+    await countAndAsk("dlq/redrive", request, (dryRun, answer) => ask(queue, dryRun, answer));
   });
 }
 
 function deleteHandler(queue, group) {
-  return action(async () => {
-    const which = { queue, filter: group?.filter };
-    const { purged: total } = await runCommand("dlq/purge", { ...which, "dry-run": true });
+  function ask({ purged: total }, answer) {
     if (total === 0) return showToast("There are no dead letters left.");
     confirmAction({
       title: `Delete ${count(total, "dead letter")} of ${queue}?`,
@@ -166,12 +165,12 @@ function deleteHandler(queue, group) {
       ],
       verb: `Delete ${number(total)}`,
       async work() {
-        // The count limits the deletion to the number on the button, even if more dead letters have arrived since.
-        const { purged } = await runCommand("dlq/purge", { ...which, count: total });
+        const { purged } = await answer();
         return `Deleted ${number(purged)}.`;
       },
     });
-  });
+  }
+  return action(() => countAndAsk("dlq/purge", { queue, filter: group?.filter }, ask));
 }
 
 /** Returns true if the key may return forwarded dead letters from the queue `holder` to the queue `origin`. */

@@ -29,6 +29,7 @@ console_files = \
 	src/console/parts.js \
 	src/console/policies.js \
 	src/console/problems.js \
+	src/console/question.js \
 	src/console/queue.js \
 	src/console/queues.js \
 	src/console/quotas.js \

@@ -3,11 +3,12 @@ import { may } from "./api.js";
 import { deadText, forwardedGroup, matchButtons, reasonText } from "./dead-letters.js";
 import { byId, h } from "./dom.js";
 import { STATE_LABELS, mayRead, placesOf, preview, requestLimit, searchPlaces } from "./find.js";
-import { DAY, ago, clock, date, now, number } from "./format.js";
+import { DAY, ago, clock, count, date, now, number } from "./format.js";
 import { amount, buttonRow, button, confirmAction, filterField, head, table } from "./parts.js";
-import { refresh } from "./screen.js";
+import { countAndAsk } from "./question.js";
+import { action, refresh, showToast } from "./screen.js";
 import { openFindJobDialog } from "./search.js";
-import { openMoveDialog, runWithExpiryCheck } from "./transfer.js";
+import { openMoveDialog } from "./transfer.js";
 
 const PAGE_SIZE = 12;
 
@@ -41,18 +42,26 @@ const isHoveredOrFocused = () => document.querySelector("#messages tbody:is(:hov
 /** The states from which a message can be promoted, and the labels of its button. */
 export const PROMOTE_VERBS = { retrying: "Retry now", delayed: "Deliver now" };
 
-function promoteAllButton(name, state) {
-  const verb = "Promote all";
-  const confirmation = {
-    title: `Promote all ${state} messages of ${name}?`,
-    text: "They become ready at once, and their due times cannot be restored.",
-    verb,
-    async work() {
-      await runWithExpiryCheck("msg/promote", { queue: name, all: true, filter: `state=${state}` });
-      return "The promotion has started.";
-    },
-  };
-  return button(verb, () => confirmAction(confirmation));
+function promoteAllButton(queue, state) {
+  function ask({ promoted: total, remaining_archived, warning }, answer) {
+    const lag = state === "delayed" && remaining_archived;
+    if (total === 0 && !lag) return showToast(`There are no ${state} messages left.`);
+    confirmAction({
+      title: `Promote ${count(total, `${state} message`)} of ${queue}?`,
+      text: [
+        "They become ready at once, and their due times cannot be restored. Newer messages keep theirs.",
+        lag && ` The delayed messages in the lag of ${number(lag)} are promoted too.`,
+        warning && ` Warning: ${warning}.`,
+      ],
+      verb: warning ? "Promote all anyway" : "Promote all",
+      async work() {
+        await answer(warning ? { yes: true } : {});
+        return "The promotion has started.";
+      },
+    });
+  }
+  const open = action(() => countAndAsk("msg/promote", { queue, all: true, filter: `state=${state}` }, ask));
+  return button("Promote all", open);
 }
 
 export function messageList(name) {

@@ -15,6 +15,7 @@ import { outcomeList } from "./outcomes.js";
 import { amount, confirmAction, button, head, localButton, mainButton, section, shownName } from "./parts.js";
 import { blamedPolicy, policySection } from "./policies.js";
 import { queueProblemList } from "./problems.js";
+import { countAndAsk } from "./question.js";
 import { badges, bytes, oldest } from "./queues.js";
 import { newScheduleButton, scheduleSection } from "./schedules.js";
 import { action, showToast } from "./screen.js";
@@ -58,29 +59,21 @@ function pauseButton({ queue: name, paused }, suffix = "") {
   return paused ? mainButton(`Resume${suffix}`, resume) : button(`Pause${suffix}`, () => confirmAction(confirmation));
 }
 
-function purgeHandler({ queue, paged_messages }) {
-  return action(async () => {
-    const dry = await runCommand("msg/purge", { queue, "dry-run": true });
-    const total = dry.purged + (dry.skipped ?? 0);
+function purgeHandler({ queue }) {
+  function ask(dryRun, answer) {
+    const total = dryRun.purged + (dryRun.skipped ?? 0);
     if (total === 0) return showToast("There are no waiting, retrying or delayed messages to delete.");
-    // Limit the purge to the current number of messages, so that it spares those that arrive while the dialog is open.
-    // Omit the limit if messages are paged out to disk, because the server would have to read each of them instead of
-    // deleting whole files. A purge with a limit would also leave a subscription's lag.
-    const limit = paged_messages > 0 || dry.skipped ? undefined : total;
     confirmAction({
       title: `Delete ${count(total, "message")} from ${queue}?`,
-      text: [
-        "This deletes the waiting, retrying and delayed messages",
-        !limit && ", including any that arrive before you confirm",
-        ". In-flight messages and dead letters remain. This cannot be undone.",
-      ],
+      text: "This deletes the waiting, retrying and delayed messages. Newer messages, in-flight messages and dead letters remain. This cannot be undone.",
       verb: `Delete ${number(total)}`,
       async work() {
-        const { purged, skipped = 0, remaining_archived: lag } = await runCommand("msg/purge", { queue, count: limit });
+        const { purged, skipped = 0, remaining_archived: lag } = await answer();
         return `Deleted ${number(purged + skipped)}.${lag ? ` A lag of ${number(lag)} remains.` : ""}`;
       },
     });
-  });
+  }
+  return action(() => countAndAsk("msg/purge", { queue }, ask));
 }
 
 /** The labels of the reasons for which a message leaves a queue, other than acks and moves. */
@@ -250,7 +243,7 @@ export function queueScreen(name, range) {
         settings(queue),
         storage(queue),
         tagList(queue),
-        mayDelete && deleteButton(queue.kind, name, count(messageCount(queue), "message"), queue.exchange_delayed),
+        mayDelete && deleteButton(queue.kind, name),
       ),
     );
   }

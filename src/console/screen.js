@@ -168,7 +168,8 @@ export function action(work) {
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
       const warning = error.isRejection ? "" : " The action may still have succeeded. Check before you retry.";
-      if (panel === dialog) panel.actionError = error.message + warning;
+      // An outdated question has been replaced by a new one, which shows the reason.
+      if (panel === dialog || (dialog && error.outdated)) dialog.actionError = error.message + warning;
       else showToast(error.message + warning);
     } finally {
       panel.isActing = false;

@@ -188,9 +188,7 @@ export function topicScreen(name) {
       policySection(topic),
       tagList(topic),
       may(topicName(name), "admin") &&
-        (isExchange
-          ? deleteButton("exchange", name, "its bindings", topic.exchange_delayed)
-          : deleteButton("topic", name, contents)),
+        (isExchange ? deleteButton("exchange", name, "its bindings") : deleteButton("topic", name, contents)),
     );
   }
   return { title: name, load, view };

@@ -5,6 +5,7 @@ import { connection } from "./connection.js";
 import { h } from "./dom.js";
 import { count, number, sentence } from "./format.js";
 import { button, buttonRow, closeButton, field, form, mainButton, queueLink } from "./parts.js";
+import { countAndAsk } from "./question.js";
 import { action, closeDialog, openDialog, showToast } from "./screen.js";
 
 const TRIAL_COUNT = 10;
@@ -76,16 +77,11 @@ export function confirmTransfer({ title, verb, total, effects, details, warning,
   });
 }
 
-async function confirmMove(request) {
-  const { queue, to } = request;
-  const { moved: total, remaining, warning } = await runCommand("msg/move", { ...request, "dry-run": true });
+function confirmMove({ queue, to, moved: total, remaining, warning }, answer) {
   const staying =
     remaining > 0 &&
     `${count(remaining, "message")} cannot move, because of durability 0, a pending job with the same id or corruption.`;
-  if (total === 0) {
-    closeDialog();
-    return showToast(staying || "There are no waiting, retrying or delayed messages to move.");
-  }
+  if (total === 0) return showToast(staying || "There are no waiting, retrying or delayed messages to move.");
   confirmTransfer({
     title: `Move ${count(total, "message")} from ${queue} to ${to}?`,
     verb: "Move",
@@ -95,10 +91,10 @@ async function confirmMove(request) {
       `${count(total, "message goes", "messages go")} to the end of ${to}, oldest first.`,
       staying,
       "Retrying and delayed messages keep their due times.",
-      `In-flight messages and dead letters stay in ${queue}.`,
+      `Newer messages, in-flight messages and dead letters stay in ${queue}.`,
     ],
     async start(howMany, confirmation) {
-      await runCommand("msg/move", { ...request, count: howMany, ...confirmation });
+      await answer({ count: howMany, ...confirmation });
       return `Moving ${count(howMany, "message")} to ${to}.`;
     },
   });
@@ -117,7 +113,7 @@ export function openMoveDialog(queue, { match, holder }) {
     view: () =>
       form(
         "Count the messages",
-        ({ to }) => confirmMove({ queue, to: to.trim(), filter: match && matchFilter(match) }),
+        ({ to }) => countAndAsk("msg/move", { queue, to: to.trim(), filter: match && matchFilter(match) }, confirmMove),
         h("p", "This moves the waiting, retrying and delayed messages", match && ` that contain "${match}"`, "."),
         holder && h("p", "To move the dead letters, go to ", queueLink(holder), "."),
         field("Destination queue", { name: "to", list: "destinations", required: true, autofocus: true }),

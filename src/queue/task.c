@@ -72,12 +72,20 @@ task_message(const struct state *s,
     return m != NULL && m->state == MESSAGE_DEAD ? m : queue_message(task_source(s, q, kind), id);
 }
 
-/* Returns the time of the last change to a message. If it is delayed, its delay began then. */
+/* Returns the time of m that must precede task->before_ms, unless the task is a redrive. A move that
+ * is limited to the messages of an earlier dry run skips those that have returned from a consumer
+ * since then. Any other move has a before_ms after its start. */
 static uint64_t
-changed_ms(const struct message *m)
+selection_ms(const struct queue_task *task, const struct message *m)
 {
-    return m->history == NULL ? m->fields.received_ms
-                              : m->history->events[m->history->count - 1].at_ms;
+    bool is_by_arrival = task->kind == TASK_MOVE && task->before_ms > task->started_ms;
+    return is_by_arrival ? msg_history_arrival_ms(m) : msg_history_changed_ms(m);
+}
+
+bool
+promote_scope_includes(enum promote_scope scope, const struct message *m)
+{
+    return scope == PROMOTE_ANY || (scope == PROMOTE_RETRYING) == (message_own_deliveries(m) > 0);
 }
 
 bool
@@ -89,15 +97,12 @@ task_selects(const struct queue_task *task, const struct message *m)
         .key = slice_of(task->key, task->key_size),
     };
     const struct slice text = slice_of(task->text, task->text_size);
-    uint64_t since_ms = task->kind == TASK_MOVE      ? msg_history_arrival_ms(m)
-                        : task->kind == TASK_PROMOTE ? changed_ms(m)
-                                                     : 0;
+    uint64_t since_ms = selection_ms(task, m);
     if (task_returns_forwarded(task) &&
         !origin_matches(m,
                         slice_from_text(task->target == m->queue->number ? "" : task->target_name)))
         return false;
-    if (task->scope != PROMOTE_ANY &&
-        (task->scope == PROMOTE_RETRYING) != (message_own_deliveries(m) > 0))
+    if (!promote_scope_includes(task->scope, m))
         return false;
     if (task->kind == TASK_REDRIVE &&
         (task->reasons >> msg_history_dead_reason(m, &since_ms) & 1) == 0 && task->reasons != 0)

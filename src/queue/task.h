@@ -79,6 +79,8 @@ struct message *task_message(const struct state *s,
                              const struct queue *q,
                              enum task_kind kind,
                              const struct uuid *id);
+/* Returns true if a promotion with this scope applies to the delayed message m. */
+bool promote_scope_includes(enum promote_scope scope, const struct message *m);
 /* Returns true if m passes the task's filters, whether or not it can be moved. The caller must
  * check queue_task.match. */
 bool task_selects(const struct queue_task *task, const struct message *m);

@@ -312,6 +312,85 @@ describe("the console", () => {
     ctl("queue", "delete", "charges", "--yes");
   });
 
+  it("applies each answer only to the messages that its question has counted", async () => {
+    const [queue, aside] = [newQueue("asked"), newQueue("aside")];
+    const counts = () => ["messages", "dead_letter", "delayed"].map((name) => queue.show()[name]);
+    const ids = (noun) => ctl(noun, "list", "asked").messages.map(({ id }) => id);
+    const kill = (id) => ctl("dlq", "move", "asked", id);
+    /** Opens a question, calls meanwhile(), and returns its result after the answer. */
+    async function converse(opener, question, meanwhile, answer) {
+      await tab.click(opener);
+      await tab.sees(question);
+      await tab.examineIfFull(`question-${answer.replace(" ", "-")}`);
+      const result = await meanwhile();
+      await tab.answer(answer);
+      return result;
+    }
+
+    // The reply to the first click is lost, and an old message leaves before the second.
+    const [gone] = await queue.publish(3);
+    await tab.visit("queue/asked", "Waiting 3");
+    async function loseReply() {
+      const later = await queue.publish(2);
+      ctl("msg", "delete", "asked", gone, "--yes");
+      await page.evaluate(() => {
+        const original = globalThis.fetch;
+        globalThis.fetch = async (url, options) => {
+          const response = await original(url, options);
+          if (!url.endsWith("msg/purge")) return response;
+          globalThis.fetch = original;
+          throw new TypeError("The reply is lost.");
+        };
+      });
+      await tab.click("Delete 3");
+      await tab.sees("The action may still have succeeded.");
+      return later;
+    }
+    const [a, b] = await converse("Purge", "Delete 3 messages from asked?", loseReply, "Delete 3");
+    assert.deepEqual(ids("msg"), [a, b]);
+
+    kill(b);
+    await converse("Redrive 1", "Redrive 1 dead letter of asked?", () => kill(a), "Redrive 1");
+    assert.deepEqual([ids("msg"), ids("dlq")], [[b], [a]]);
+    const [c] = await queue.publish(1);
+    const swap = () => [kill(c), ctl("dlq", "redrive", "asked", a), kill(a)];
+    await converse("Delete 1", "Delete 1 dead letter of asked?", swap, "Delete 1");
+    assert.deepEqual(ids("dlq"), [a, c]);
+    ctl("dlq", "purge", "asked", "--yes");
+
+    await tab.click("Move to another queue");
+    await tab.fill({ Destination: "aside" });
+    const replace = () => queue.publish(1).finally(() => ctl("msg", "delete", "asked", b, "--yes"));
+    const later = await converse("Count the messages", "Move 1 message from asked", replace, "Move 1");
+    await tab.sees("Move in asked: finished with 0 messages");
+    assert.deepEqual([ids("msg"), aside.show().messages], [later, 0]);
+
+    ctl("msg", "purge", "asked", "--yes");
+    const addDelayed = (count) => queue.publish(count, () => ({ body: "later", delay: 900 }));
+    await addDelayed(2);
+    await tab.visit("queues", "asked");
+    await tab.visit("queue/asked", "Delayed 2");
+    await converse("Promote all", "Promote 2 delayed messages of asked?", () => addDelayed(1), "Promote all");
+    await until(() => ctl("task", "list", "--queue", "asked").tasks[0].state === "finished");
+    assert.deepEqual(counts(), [3, 0, 1]);
+
+    await tab.click("Delete this queue");
+    await tab.sees("Delete it with 3 messages");
+    ctl("queue", "delete", "asked", "--yes");
+    const twin = newQueue("asked");
+    await tab.click("Delete it with 3 messages");
+    await tab.sees(/Delete it with 0 messages .*counted in another queue/);
+    await twin.publish(2);
+    await tab.click("Delete it with 0 messages");
+    await tab.sees(/All messages that still arrive are deleted too.* more messages have arrived/);
+    await tab.examine("question-repeated");
+    assert.equal(twin.show().messages, 2);
+    await twin.publish(1);
+    await tab.answer("Delete it with 2 messages or more");
+    await tab.sees("Deleted asked.");
+    ctl("queue", "delete", "aside", "--yes");
+  });
+
   it("counts a move, tries ten messages, and then moves the matches and the rest", async () => {
     const [from, to] = [newQueue("misrouted"), newQueue("rerouted")];
     await from.publish(25, (n) => ({ body: n < 23 ? "order" : "refund, late" }));

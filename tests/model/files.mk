@@ -18,6 +18,7 @@ tests_model_holdfast_model_SOURCES = \
 	tests/model/spec/policies.c \
 	tests/model/spec/progress.c \
 	tests/model/spec/publish.c \
+	tests/model/spec/questions.c \
 	tests/model/spec/state.h \
 	tests/model/script.c tests/model/script.h \
 	tests/model/clients/amqp091.c \

@@ -113,7 +113,8 @@ struct result {
     /* The messages that the reply reports as purged, redriven, promoted, restored or received. NEVER
      * if it has no such number. */
     uint64_t count;
-    uint64_t lag; /* The lag that the reply reports as skipped or discarded. */
+    uint64_t counted; /* The messages and the lag that the dry run of a purge has counted. */
+    uint64_t lag;     /* The lag that the reply reports as skipped or discarded. */
     /* The queue from which a redrive returns forwarded dead letters, or empty for any other reply. */
     char holder[NAME_BYTES];
     char text[256];  /* The start of the reply or error, for people. */

@@ -6,6 +6,7 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/storage/backlog.c \
 	src/admin/commands/backup.c \
 	src/admin/commands/backup_section.c src/admin/commands/backup_section.h \
+	src/admin/commands/as_of.c src/admin/commands/as_of.h \
 	src/admin/commands/messages/bulk.c src/admin/commands/messages/bulk.h \
 	src/admin/commands/binding_json.c src/admin/commands/binding_json.h \
 	src/admin/commands/cluster.c \

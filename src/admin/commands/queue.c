@@ -1,6 +1,7 @@
 /* Implements queue list, pause and resume, and the show and delete commands for queues, topics and
  * subscriptions. */
 #include "admin/authz.h"
+#include "admin/commands/as_of.h"
 #include "admin/commands/messages/forwarded.h"
 #include "admin/commands/settings.h"
 #include "admin/commands/subscription.h"
@@ -331,19 +332,36 @@ command_reply_delete(struct command *command, const struct queue *q, enum queue_
     const struct queue *dlq = dead_letters_queue(s, q);
     uint64_t messages = q->counts.messages + (dlq == NULL ? 0 : dlq->counts.messages);
     uint64_t lag = queue_lag(s, q);
-    enum status st = broker_delete_queue(command_broker(command), slice_from_text(stored), &batch);
-    if (st == ST_OK) {
-        bytes_printf(&command->text, "%s %s is deleted", noun, name);
-        command_put_deleted(command, messages, lag, delayed);
-        command_wait_batch(command, batch);
-    } else if (st == ST_CONFLICT) {
+    if (queue_of_dlq(s, q) != NULL) {
         command_refuse(command, FAILURE_IN_USE,
                        "%s is the dead-letter queue of a subscription: delete the "
                        "subscription instead",
                        name);
-    } else {
-        command_fail(command, EXIT_NO_LEADER, "the deletion failed: %s", status_name(st));
+        return;
     }
+    if (!command_may_delete_as_of(command, q))
+        return;
+    struct broker *b = command_broker(command);
+    bool is_dry = command->options.is_dry_run;
+    enum status st = is_dry ? ST_OK : broker_delete_queue(b, slice_from_text(stored), &batch);
+    if (st != ST_OK) {
+        command_fail(command, EXIT_NO_LEADER, "the deletion failed: %s", status_name(st));
+        return;
+    }
+    struct json_writer w = command_begin_json(command);
+    bytes_printf(&command->text, "%s %s %s deleted", noun, name, is_dry ? "would be" : "is");
+    command_put_deleted(command, &w, messages, lag, delayed);
+    if (is_dry) {
+        struct as_of as_of;
+        as_of_take(b, q, &as_of);
+        as_of.delayed = delayed;
+        json_put_string(&w, "name", name);
+        json_put_bool(&w, "dry_run", true);
+        command_put_as_of(&w, &as_of);
+        batch = broker_barrier(b);
+    }
+    json_object_end(&w);
+    command_wait_batch(command, batch);
 }
 
 void

@@ -592,21 +592,25 @@ handle_subscription_unbind(struct command *command)
                  topic_is_exchange(subscription_receiver(sub)) ? "exchange" : "queue",
                  name_plain_text(subscription_queue_name(sub)),
                  topic_is_exchange(sub->topic) ? "exchange" : "topic", topic_name_of(sub));
-    command_put_deleted(command, 0, subscription_lag(sub),
+    struct json_writer w = command_begin_json(command);
+    command_put_deleted(command, &w, 0, subscription_lag(sub),
                         senders_count_delayed_through(sub, sub->fields.options.filter));
+    json_object_end(&w);
     broker_unbind(command_broker(command), sub);
     command_reply(command);
 }
 
 void
-command_put_deleted(struct command *command, uint64_t messages, uint64_t lag, uint64_t delayed)
+command_put_deleted(struct command *command,
+                    struct json_writer *w,
+                    uint64_t messages,
+                    uint64_t lag,
+                    uint64_t delayed)
 {
-    struct json_writer w = command_begin_json(command);
-    json_put_u64(&w, "messages", messages);
-    json_put_u64(&w, "lag", lag);
+    json_put_u64(w, "messages", messages);
+    json_put_u64(w, "lag", lag);
     if (delayed > 0)
-        json_put_u64(&w, "exchange_delayed", delayed);
-    json_object_end(&w);
+        json_put_u64(w, "exchange_delayed", delayed);
     if (messages > 0)
         bytes_printf(&command->text, " with %llu message%s", (unsigned long long)messages,
                      plural(messages));

@@ -62,9 +62,12 @@ command_reply_show(struct command *command, const struct queue *q, const struct 
 void
 command_reply_delete(struct command *command, const struct queue *q, enum queue_kind named_kind);
 
-/* Completes the reply of a deletion with the number of deleted messages, and with the lag that
+/* Adds to the reply of a deletion the number of deleted messages, and the lag that
  * the deleted subscriptions had. `delayed` is the earlier result of senders_count_delayed(). */
-void
-command_put_deleted(struct command *command, uint64_t messages, uint64_t lag, uint64_t delayed);
+void command_put_deleted(struct command *command,
+                         struct json_writer *w,
+                         uint64_t messages,
+                         uint64_t lag,
+                         uint64_t delayed);
 
 #endif

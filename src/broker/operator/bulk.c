@@ -5,9 +5,9 @@
  * the record, because it must also update its count of delayed messages and its
  * consumer state for each message.
  *
- * The record cannot express some conditions: a request may select messages by their contents or
- * by the failure reason that a consumer gave, and a redrive skips messages with a corrupt
- * body or a job id that is taken. Each consecutive range of matching messages then gets its own
+ * The record cannot express some conditions: a request may select messages by their contents, by
+ * the failure reason that a consumer gave or by an earlier dry run, and a redrive skips messages with
+ * a corrupt body or a job id that is taken. Each consecutive range of matching messages then gets its own
  * record, and all of these records are in one log entry.
  *
  * The record also concerns only resident messages, so the first pass pages in the
@@ -26,13 +26,16 @@
 #include "broker/delivery/forwarded.h"
 #include "broker/delivery/trim.h"
 #include "broker/delivery/withdraw.h"
+#include "broker/operator/as_of.h"
 #include "broker/operator/match.h"
 #include "broker/publish/admission.h"
+#include "broker/topic/backfill.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 #include "queue/message/origin.h"
 #include "queue/record/record_check.h"
+#include "queue/task.h"
 #include "queue/topic/subscription.h"
 
 #include <assert.h>
@@ -53,6 +56,8 @@ struct found {
     /* The filter on the consumer's failure reason, as in struct bulk. */
     const struct slice *text;
     const struct message_match *match;
+    const struct as_of *as_of;
+    bool includes_lag; /* See as_of_includes(). */
     bool is_sync;
 };
 
@@ -64,6 +69,7 @@ leader_selects(struct broker *b, const struct found *found, const struct message
 {
     return !(found->fields.is_redrive && m->is_damaged) &&
            (found->source == NULL || dead_letters_include(found->source, m)) &&
+           as_of_includes(found->as_of, m, found->includes_lag) &&
            msg_history_has_text(m, found->text) && match_message(b, found->match, m);
 }
 
@@ -94,6 +100,14 @@ would_move(const struct search *search, const struct message *m)
     return moves;
 }
 
+/* Returns true if the promotion whose dry run this is would take m. */
+static bool
+would_promote(const struct search *search, const struct message *m)
+{
+    return m->ready_ms > search->b->clock.time_ms && !m->is_damaged &&
+           promote_scope_includes(search->bulk->scope, m);
+}
+
 static enum scan_action
 add_match_cb(void *ctx, struct message *m)
 {
@@ -118,6 +132,8 @@ add_match_cb(void *ctx, struct message *m)
         /* These dead letters stay too. The reply states a different reason for them. */
         search->result->taken += is_selected && !is_match;
     }
+    if (is_match && search->bulk->is_promotion)
+        is_match = would_promote(search, m);
     if (is_match && search->bulk->move_to != 0)
         is_match = would_move(search, m);
     if (is_match && found->fields.is_redrive &&
@@ -148,7 +164,7 @@ add_match_cb(void *ctx, struct message *m)
     search->result->count++;
     if (found->count++ == 0)
         found->fields.first = m->id;
-    found->fields.last = m->id;
+    found->fields.last = search->result->last_match = m->id;
     found->fields.count += m->fields.durability > 0;
     found->is_sync = found->is_sync || m->fields.durability == 2;
     return search->is_dry ? SCAN_CONTINUE : SCAN_PAGE_IN;
@@ -177,6 +193,7 @@ find_matches(struct broker *b,
     range.is_resident_only = bulk->is_expiry || bulk->only != NULL;
     range.after = has_after ? &after : NULL;
     range.last = &result->last;
+    range.min_ready_ms = bulk->is_promotion ? b->clock.time_ms + 1 : 0;
     range.may_page_in = !is_dry;
     range.need = bulk->is_redrive ? MEMORY_STORE : MEMORY_DELETE;
     struct scan_progress progress;
@@ -217,14 +234,21 @@ find_matches(struct broker *b,
     return is_split && result->count == 0 ? ST_NOMEM : status;
 }
 
-/* Returns true if the operation is a purge that selects messages only by state and id
- * range, without any other filter or a limit on their number. */
+/* Returns true if the operation has neither a filter nor a limit on the number of messages. */
+static bool
+is_unfiltered(const struct bulk *bulk)
+{
+    return bulk->only == NULL && bulk->max == 0 && bulk->reasons == 0 && bulk->before_ms == 0 &&
+           bulk->key.size == 0 && bulk->text == NULL && !message_match_is_set(&bulk->match);
+}
+
+/* Returns true if the operation is a purge that selects messages only by state, id range and
+ * bulk->as_of. */
 static bool
 purges_all(const struct bulk *bulk)
 {
-    return !bulk->is_redrive && !bulk->is_expiry && !bulk->is_forwarded && bulk->only == NULL &&
-           bulk->max == 0 && bulk->reasons == 0 && bulk->before_ms == 0 && bulk->key.size == 0 &&
-           bulk->text == NULL && !message_match_is_set(&bulk->match);
+    return !bulk->is_redrive && !bulk->is_expiry && !bulk->is_forwarded && !bulk->is_promotion &&
+           bulk->move_to == 0 && is_unfiltered(bulk);
 }
 
 /* Returns the number of messages that are in the given BULK_STATE states. */
@@ -235,6 +259,16 @@ count_in_states(const struct queue_counts *counts, uint8_t states)
     return ((states & BULK_STATE_DEAD) != 0 ? counts->dead : 0) +
            ((states & BULK_STATE_IN_FLIGHT) != 0 ? counts->in_flight : 0) +
            ((states & BULK_STATE_WAITING) != 0 ? waiting : 0);
+}
+
+/* Returns the number of delayed messages in the scope, with an estimate for those on disk. */
+static uint64_t
+count_delayed(const struct broker *b, const struct leader_queue *lq, enum promote_scope scope)
+{
+    uint64_t retrying = delays_count_retrying(b, lq);
+    return scope == PROMOTE_RETRYING
+               ? retrying
+               : excess_u64(delays_count(b, lq), scope == PROMOTE_DELAYED ? retrying : 0);
 }
 
 /* Drops the segments that lie entirely within a purge's id range, which ends at *last.
@@ -254,7 +288,8 @@ drop_segments(struct broker *b,
         unsigned state = g->stream.kind == BACKLOG_DEAD ? BULK_STATE_DEAD : BULK_STATE_WAITING;
         work_charge(b, WORK_VISIT_STEPS);
         if ((found->fields.states & state) == 0 || uuid_compare(&g->max_id, last) > 0 ||
-            (bulk->has_after && uuid_compare(&g->min_id, &bulk->after) <= 0))
+            (bulk->has_after && uuid_compare(&g->min_id, &bulk->after) <= 0) ||
+            (bulk->as_of != NULL && g->leader.append_batch >= bulk->as_of->batch))
             continue;
         bytes_put(&ids, &g->id, sizeof g->id);
         count++;
@@ -408,7 +443,9 @@ run_step(struct broker *b,
                     .before_ms = bulk->before_ms,
                     .key = bulk->key},
          .text = bulk->text,
-         .match = &bulk->match}};
+         .match = &bulk->match,
+         .as_of = bulk->as_of,
+         .includes_lag = purges_all(bulk) || bulk->is_promotion}};
     if (range->source != NULL) {
         found[IN_DLQ] = found[IN_QUEUE];
         found[IN_DLQ].lq = leader_queue_use(range->queue);
@@ -416,9 +453,10 @@ run_step(struct broker *b,
         found[IN_DLQ].fields.states =
             BULK_STATE_WAITING | (bulk->is_redrive ? 0 : BULK_STATE_IN_FLIGHT);
     }
-    if (is_dry && bulk->move_to == 0 && purges_all(bulk) && !bulk->has_after && !bulk->has_last &&
-        q->counts.paged > 0 && range->source == NULL) {
-        result->count = count_in_states(&q->counts, bulk->states);
+    if (is_dry && (purges_all(bulk) || (bulk->is_promotion && is_unfiltered(bulk))) &&
+        !bulk->has_after && !bulk->has_last && q->counts.paged > 0 && range->source == NULL) {
+        result->count = bulk->is_promotion ? count_delayed(b, found[IN_QUEUE].lq, bulk->scope)
+                                           : count_in_states(&q->counts, bulk->states);
         result->seen = result->last;
         return ST_OK;
     }
@@ -457,11 +495,35 @@ count_lag(const struct broker *b,
         return;
     const struct subscription *sub = subscription_first_of(b->state, slice_from_text(q->name));
     for (; sub != NULL; sub = subscription_next_of(sub)) {
-        if (begins_complete_purge(bulk) && !sub->fields.position.is_paused)
-            result->skipped += subscription_lag(sub);
-        else
-            result->lag += subscription_lag(sub);
+        bool skips = begins_complete_purge(bulk) && !sub->fields.position.is_paused;
+        uint64_t skipped = skips ? as_of_lag(bulk->as_of, sub) : 0;
+        result->skipped += skipped;
+        result->lag += subscription_lag(sub) - skipped;
     }
+}
+
+_Static_assert(LIMIT_QUEUE_SUBSCRIPTIONS *(BATCH_RECORD_FIXED_BYTES + LIMIT_QUEUE_NAME_BYTES) <=
+                   BATCH_GROUP_MAX_BYTES / 2,
+               "the records of skip_lags() could exceed the size limit of "
+               "a log entry");
+
+/* Skips the lags that as_of has counted, or all if it is NULL. Paused subscriptions keep theirs. */
+static void
+skip_lags(struct broker *b, const struct queue *q, const struct as_of *as_of)
+{
+    uint64_t skipped = 0;
+    const struct subscription *sub = subscription_first_of(b->state, slice_from_text(q->name));
+    for (; sub != NULL; sub = subscription_next_of(sub)) {
+        const struct subscription_position *position = &sub->fields.position;
+        uint64_t count = as_of_lag(as_of, sub);
+        if (!position->is_behind || position->is_paused ||
+            (count == 0 && subscription_lag(sub) > 0))
+            continue;
+        skipped += count;
+        subscription_skip_lag(b, sub, count);
+    }
+    if (skipped > 0)
+        audit_skip(b, q, skipped);
 }
 
 enum status
@@ -472,7 +534,7 @@ bulk_execute(struct broker *b,
              struct bulk_result *ret_result)
 {
     assert(!bulk->is_redrive || bulk->states == BULK_STATE_DEAD);
-    assert(!bulk->is_forwarded || is_dry);
+    assert(!(bulk->is_forwarded || bulk->is_promotion) || is_dry);
     struct scan_range range = {.queue = lq->queue, .is_dead = bulk->states == BULK_STATE_DEAD};
     /* Automatic expiry ignores the dead-letter queue, which has its own retention. */
     if (range.is_dead && !bulk->is_expiry && !bulk->spares_dlq && (is_dry || !bulk->is_redrive))
@@ -483,7 +545,7 @@ bulk_execute(struct broker *b,
     if (bulk->only != NULL)
         result.last = *bulk->only;
     else if (!bulk->has_last)
-        result.last = scan_last_id(&range);
+        result.last = as_of_last_id(bulk->as_of, &range);
     enum status status = run_step(b, &range, bulk, is_dry, &result);
     if (status != ST_OK)
         return status;
@@ -493,7 +555,7 @@ bulk_execute(struct broker *b,
     /* Most of a subscription's backlog is in the archive. Skip that part too, because
      * it would refill the subscription. */
     if (lq->queue->subscription_count > 0 && !is_dry && begins_complete_purge(bulk))
-        subscriptions_skip_lag(b, lq->queue);
+        skip_lags(b, lq->queue, bulk->as_of);
     result.batch = batch_barrier(b);
     dispatch(b, leader_queue_use(range.queue));
     *ret_result = result;

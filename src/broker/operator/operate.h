@@ -6,6 +6,7 @@
 #include "queue/state.h"
 #include "rpc/rpc.h"
 
+struct as_of;
 struct broker;
 struct leader_queue;
 struct queue_spec;
@@ -17,7 +18,8 @@ struct bulk {
     bool is_redrive; /* False for a purge. A redrive requires BULK_STATE_DEAD. */
     uint8_t states;  /* A mask of BULK_STATE values (queue/message/bulk.h). */
     uint8_t reasons;
-    /* If set, the struct only carries the filter of a TASK_PROMOTE, which includes `scope`. */
+    /* If set, only the delayed messages in `scope` match. broker_bulk() supports this only in a dry
+     * run, which counts for a TASK_PROMOTE. */
     bool is_promotion;
     enum promote_scope scope;
     /* True for automatic expiry, which is not audited and selects only resident
@@ -47,7 +49,8 @@ struct bulk {
      * (base/text/mask.h). An empty text selects the messages without a reason. */
     const struct slice *text;
     struct message_match match;
-    uint32_t max; /* The maximum number of messages, or 0 for no limit. */
+    uint32_t max;              /* The maximum number of messages, or 0 for no limit. */
+    const struct as_of *as_of; /* If not NULL, selects only the messages that it includes. */
 };
 
 struct bulk_result {
@@ -64,6 +67,7 @@ struct bulk_result {
      * step with bulk.after set to this result's `seen`. */
     bool has_more;
     struct uuid seen; /* The last id that was examined. */
+    struct uuid last_match;
     /* The end of the id range: bulk.last if it was set, or else the greatest current
      * id. */
     struct uuid last;

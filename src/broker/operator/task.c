@@ -19,6 +19,7 @@
 #include "broker/core/lifetime.h"
 #include "broker/delivery/forwarded.h"
 #include "broker/delivery/trim.h"
+#include "broker/operator/as_of.h"
 #include "broker/operator/fence.h"
 #include "broker/operator/match.h"
 #include "broker/publish/admission.h"
@@ -63,6 +64,7 @@ struct task_runner {
     /* See steer_own_pass(). The main scan continues after `resume` when that pass ends. */
     enum { OWN_PASS_NONE, OWN_PASS_RUNNING, OWN_PASS_DONE } own_pass;
     struct uuid resume;
+    struct as_of *as_of; /* A copy of task_spec.as_of, or NULL. */
     struct backfill backfill;
     struct admin_op op;
 };
@@ -144,6 +146,7 @@ task_runner_free(struct broker *b, struct task_runner *task_runner)
     backfill_fini(b, &task_runner->backfill);
     admin_op_end(b, &task_runner->op);
     task_runner->lq->task_runners[task_runner->kind] = NULL;
+    mem_free(task_runner->as_of);
     mem_free(task_runner);
 }
 
@@ -314,6 +317,14 @@ source_range(const struct broker *b, const struct queue *q, enum task_kind kind)
     return range;
 }
 
+/* Returns true if m meets the conditions that task_selects() does not check. */
+static bool
+leader_selects(const struct step *step, const struct message *m)
+{
+    return as_of_includes(step->task_runner->as_of, m, step->task->kind == TASK_PROMOTE) &&
+           match_message(step->b, &step->task->match, m);
+}
+
 /* Returns the queue to which the task moves m, or NULL if it does not move m. */
 static struct queue *
 destination_of(const struct step *step, const struct message *m)
@@ -357,7 +368,7 @@ choose_cb(void *ctx, struct message *m)
     struct step *step = ctx;
     if (message_match_is_set(&step->task->match) && !match_budget_admits(&step->budget, m))
         return SCAN_STOP;
-    bool is_match = match_message(step->b, &step->task->match, m);
+    bool is_match = leader_selects(step, m);
     const struct queue *to = is_match ? destination_of(step, m) : NULL;
     if (to != NULL) {
         /* The chosen messages may have other destinations, so only the first can give an error. */
@@ -394,7 +405,7 @@ move_between(struct step *step,
         if (uuid_compare(&m->id, high) > 0)
             break;
         next = tree_next(next);
-        if (!match_message(step->b, &step->task->match, m))
+        if (!leader_selects(step, m))
             continue;
         struct queue *to = destination_of(step, m);
         if (to == NULL) {
@@ -483,7 +494,7 @@ walk(struct step *step)
     struct scan_range range = source_range(b, task_runner->lq->queue, task_scan_kind(step->task));
     struct scan_progress progress;
     if (uuid_is_zero(&task_runner->last)) {
-        task_runner->last = scan_last_id(&range);
+        task_runner->last = as_of_last_id(task_runner->as_of, &range);
         task_runner->progress_ms = b->clock.mono_ms;
         /* The scan does not cover what the queue receives from now on. */
         if (task_runner->kind == TASK_PROMOTE)
@@ -797,6 +808,8 @@ plan_move(const struct broker *b,
 static void
 copy_filters(const struct task_spec *spec, struct queue_task *task)
 {
+    if (spec->as_of != NULL)
+        task->before_ms = min_u64(task->before_ms, spec->as_of->before_ms);
     task->scope = (uint8_t)spec->scope;
     task->match = spec->match;
     task->key_size = (uint8_t)spec->key.size;
@@ -883,7 +896,9 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
     decide(b, leader_queue_use(q), &task);
     audit_task(b, q, &task, spec->text != NULL || message_match_is_set(&task.match));
     task_runner_new(b, leader_queue_use(q), &task);
-    use_queues(b, leader_queue_use(q)->task_runners[task.kind], &task);
+    struct task_runner *task_runner = leader_queue_use(q)->task_runners[task.kind];
+    task_runner->as_of = spec->as_of == NULL ? NULL : mem_copy(spec->as_of, sizeof *spec->as_of);
+    use_queues(b, task_runner, &task);
     if (task.kind == TASK_PROMOTE)
         catch_ups_hurry(b, leader_queue_use(q));
     /* Keep the batch pinned, which puts the whole task into one log entry, unless the
@@ -892,7 +907,7 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
     if (!is_atomic)
         batch_unpin(b);
     if (is_immediate(&task))
-        move_some(b, leader_queue_use(q)->task_runners[task.kind], spec->only);
+        move_some(b, task_runner, spec->only);
     if (is_atomic)
         batch_unpin(b);
     return FAILURE_NONE;

@@ -12,6 +12,7 @@
  * number of messages (task_spec.max). */
 #define TASK_SCAN_MAX         50000
 
+struct as_of;
 struct broker;
 struct leader_queue;
 struct subscription;
@@ -45,6 +46,9 @@ struct task_spec {
      * equals this text. */
     const struct slice *text;
     struct message_match match; /* Not for a replay. */
+    /* If not NULL, the task takes only the messages that it includes. The stored task has only its
+     * time, so that is all that the next leader checks. Not for a replay. */
+    const struct as_of *as_of;
     /* If set, the task does not start if the queue that it fills has a message-ttl-ms that deletes.
      * A redrive or move also fails before any other message that could expire (trim_may_expire()). */
     bool forbids_expiry;

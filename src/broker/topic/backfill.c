@@ -293,27 +293,14 @@ subscription_move(struct broker *b,
     catch_up_update(b, sub);
 }
 
-_Static_assert(LIMIT_QUEUE_SUBSCRIPTIONS *(BATCH_RECORD_FIXED_BYTES + LIMIT_QUEUE_NAME_BYTES) <=
-                   BATCH_GROUP_MAX_BYTES / 2,
-               "the records of subscriptions_skip_lag() could exceed the size limit of "
-               "a log entry");
-
 void
-subscriptions_skip_lag(struct broker *b, const struct queue *q)
+subscription_skip_lag(struct broker *b, const struct subscription *sub, uint64_t count)
 {
-    uint64_t skipped = 0;
-    const struct subscription *sub = subscription_first_of(b->state, slice_from_text(q->name));
-    for (; sub != NULL; sub = subscription_next_of(sub)) {
-        struct subscription_position position = sub->fields.position;
-        if (!position.is_behind || position.is_paused)
-            continue;
-        skipped += sub->topic->topic->end.sequence - position.cursor.sequence;
-        position.is_behind = false;
-        position.cursor = sub->topic->topic->end;
-        subscription_move(b, sub, &position, true);
-    }
-    if (skipped > 0)
-        audit_skip(b, q, skipped);
+    struct subscription_position position = sub->fields.position;
+    assert(position.is_behind && !position.is_paused);
+    position.is_behind = count < subscription_lag(sub);
+    position.cursor = topic_seek_sequence(sub->topic->topic, position.cursor.sequence + count);
+    subscription_move(b, sub, &position, true);
 }
 
 void

@@ -156,10 +156,9 @@ void subscription_move(struct broker *b,
 /* Schedules a catch-up step if the subscription is behind its topic, is not paused and has a
  * queue. Otherwise frees its catch-up state. */
 void catch_up_update(struct broker *b, const struct subscription *sub);
-/* Makes each subscription of q that has fallen behind its topic skip to the topic's end, so
- * that it receives new messages directly again. The skipped messages do not count as
- * missed. Paused subscriptions keep their positions. */
-void subscriptions_skip_lag(struct broker *b, const struct queue *q);
+/* Makes a subscription that is behind and not paused skip the first `count` messages of its lag,
+ * which do not count as missed. If that is all, it receives new messages directly again. */
+void subscription_skip_lag(struct broker *b, const struct subscription *sub, uint64_t count);
 /* Updates counters and schedules a dispatch after a message has entered a subscription's queue.
  * ctx is the broker. */
 void subscription_enqueued_cb(void *ctx, struct message *m);

@@ -124,6 +124,14 @@ msg_history_arrival_ms(const struct message *m)
     return at_ms < m->ready_ms ? at_ms : m->ready_ms;
 }
 
+uint64_t
+msg_history_changed_ms(const struct message *m)
+{
+    uint64_t at_ms = m->state == MESSAGE_DEAD ? m->dead_ms : message_entered_ms(m);
+    return m->history == NULL ? at_ms
+                              : max_u64(at_ms, m->history->events[m->history->count - 1].at_ms);
+}
+
 bool
 msg_history_has(const struct message *m, enum msg_history_kind kind)
 {

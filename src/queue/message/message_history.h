@@ -96,6 +96,9 @@ uint64_t msg_history_delivered_ms(const struct message *m);
 /* Returns the time at which a waiting message entered its current queue. The result is too
  * early if the history has evicted that event. */
 uint64_t msg_history_arrival_ms(const struct message *m);
+/* Returns when the message last entered a queue, died, returned from a consumer or had another
+ * event. If it is delayed, its delay began then. The return of a durability-0 message is unknown. */
+uint64_t msg_history_changed_ms(const struct message *m);
 /* Returns true if the message's history contains an event of this kind. */
 bool msg_history_has(const struct message *m, enum msg_history_kind kind);
 /* Returns false if the message has certainly never been redriven or moved by a task. */

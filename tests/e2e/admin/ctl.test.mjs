@@ -25,6 +25,7 @@ import {
   hasProgram,
   home,
   name,
+  onTerminal,
   program,
   table,
   testDocumentsWithJq,
@@ -788,33 +789,13 @@ test("pub on a terminal does not publish an argument that may be the queue", { s
   assert.match((await onTerminal(["pub", "demo", ...node()], 200, [])).out, /pub QUEUE BODY/);
 });
 
-/** Runs holdfastctl on a terminal of the given width. Each step waits for an output text and then types its keys. */
-async function onTerminal(args, columns, steps, env = {}) {
-  const line = `stty cols ${columns} rows 20; exec "$CTL" "$@"`;
-  const quoted = args.map((a) => `'${a}'`).join(" ");
-  const child = spawn("script", ["-qec", `sh -c '${line}' sh ${quoted.replaceAll("'", '"')}`, "/dev/null"], {
-    env: environment({ CTL: program, TERM: "xterm", SHELL: "/bin/sh", ...env }),
-  });
-  let out = "";
-  child.stdout.on("data", (d) => {
-    out += d;
-  });
-  const ended = new Promise((done) => child.on("close", done));
-  for (const [wanted, keys] of steps) {
-    await until(() => out.includes(wanted), 15000).catch(() => assert.fail(`'${wanted}' did not appear: ${out}`));
-    child.stdin.write(keys);
-  }
-  const status = await ended;
-  return { status, out };
-}
-
 test("a destructive command asks for confirmation on a terminal", { skip: !canScript }, async () => {
   assert.equal(ctl(["queue", "create", "doomed", ...node()]).status, 0);
   const no = await onTerminal(["queue", "delete", "doomed", ...node()], 100, [["[y/N]", "n\n"]]);
   assert.equal(no.status, EXIT.usage);
   assert.equal(ctl(["queue", "show", "doomed", ...node()]).status, 0);
   const yes = await onTerminal(["queue", "delete", "doomed", ...node()], 100, [
-    ["Delete the queue doomed with all its messages, and those that are delayed for it? [y/N]", "y\n"],
+    ["Delete the queue doomed with 0 messages? [y/N]", "y\n"],
   ]);
   assert.equal(yes.status, 0, yes.out);
   assert.equal(ctl(["queue", "show", "doomed", ...node()]).status, EXIT.notFound);

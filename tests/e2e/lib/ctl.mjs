@@ -1,11 +1,11 @@
 // Runs holdfastctl with a temporary home directory, and checks its JSON output.
 import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { program as programOf } from "./harness.mjs";
+import { program as programOf, until } from "./harness.mjs";
 
 export const program = programOf("ctl", "holdfastctl");
 export const hasProgram = (name, ...args) => spawnSync(name, args).error === undefined;
@@ -42,6 +42,29 @@ export function ctl(args, { env = {}, input = "" } = {}) {
   });
   assert.equal(r.error, undefined, `${args.join(" ")}: ${r.error}`);
   return r;
+}
+
+/**
+ * Runs holdfastctl on a terminal of the given width. Each step waits for an output text and then types its keys, which
+ * may be the result of an async function.
+ */
+export async function onTerminal(args, columns, steps, env = {}) {
+  const line = `stty cols ${columns} rows 20; exec "$CTL" "$@"`;
+  const quoted = args.map((a) => `'${a}'`).join(" ");
+  const child = spawn("script", ["-qec", `sh -c '${line}' sh ${quoted.replaceAll("'", '"')}`, "/dev/null"], {
+    env: environment({ CTL: program, TERM: "xterm", SHELL: "/bin/sh", ...env }),
+  });
+  let out = "";
+  child.stdout.on("data", (d) => {
+    out += d;
+  });
+  const ended = new Promise((done) => child.on("close", done));
+  for (const [wanted, keys] of steps) {
+    await until(() => out.includes(wanted), 15000).catch(() => assert.fail(`'${wanted}' did not appear: ${out}`));
+    child.stdin.write(typeof keys === "function" ? await keys() : keys);
+  }
+  const status = await ended;
+  return { status, out };
 }
 
 /** Parses standard output as one JSON document. Asserts that a failure includes its error and exit code. */

@@ -71,7 +71,9 @@ test("a command that waits for a task completes despite a failover", async () =>
 
 test("the dry run of a move counts the messages and moves none", async () => {
   const dryRun = (...words) => json(1, "msg", "move", "--queue", "demo", "--to", "dlq", "--dry-run", ...words);
-  assert.deepEqual(await dryRun(), { queue: "demo", to: "dlq", moved: COUNT, remaining: 0, dry_run: true });
+  const { as_of, ...counted } = await dryRun();
+  assert.equal(typeof as_of, "string");
+  assert.deepEqual(counted, { queue: "demo", to: "dlq", moved: COUNT, remaining: 0, dry_run: true });
   assert.equal((await dryRun("--count", "7")).moved, 7);
   assert.equal((await dryRun("--filter", "match=job 19")).moved, 11);
   assert.deepEqual([await messages("demo"), await messages("dlq")], [COUNT, 0]);

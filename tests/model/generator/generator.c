@@ -314,6 +314,31 @@ create_object(void)
         create_queue(name);
 }
 
+/* Counts messages, lets other things happen, and then answers, sometimes twice. */
+static void
+ask_and_answer(void)
+{
+    static void (*const meanwhile[])(void) = {
+        publish_messages, publish_messages, receive_messages, settle_messages, settle_messages,
+        start_consuming,  end_client,       pass_time,        remove_messages, change_job};
+    char command[128];
+    if (compare_is_on())
+        return;
+    choose_question(command, sizeof command);
+    play_new_line("ctl %s --dry-run ask", command);
+    for (unsigned answers = 1 + below(2); answers > 0; answers--) {
+        for (unsigned i = below(5); i > 0; i--)
+            meanwhile[below(COUNT_OF(meanwhile))]();
+        if (chance(LEADER_CHANGES, 10))
+            change_leader();
+        if (chance(DELETIONS, 10)) {
+            delete_object();
+            create_object();
+        }
+        play_new_line("ctl %s answer", command);
+    }
+}
+
 /* --- Seeds --- */
 
 static const struct {
@@ -348,6 +373,8 @@ static const struct {
     {run_task, TASKS, 8, 0},
     {begin_purge, PURGES, 3, 0},
     {remove_messages, PURGES, 3, 0},
+    {ask_and_answer, PURGES, 2, 0},
+    {ask_and_answer, TASKS, 2, 0},
     {delete_object, DELETIONS, 1, 2},
     {start_failing, FAILING_WORKERS, 1, 0},
     {change_shortage, SHORTAGES, 2, 1},

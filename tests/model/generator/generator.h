@@ -192,6 +192,8 @@ void close_consumers(void);
 void begin_purge(void);
 void run_task(void);
 void remove_messages(void);
+/* Writes the arguments of a command whose dry run counts messages. */
+void choose_question(char *ret_command, size_t size);
 void change_job(void);
 
 /* The operations of inspection.c. */

@@ -618,6 +618,31 @@ remove_messages(void)
 }
 
 void
+choose_question(char *ret_command, size_t size)
+{
+    const struct object *q = object_named(some_queue());
+    const char *filter = chance(MESSAGE_KEYS, 22) ? " --filter key=a" : "";
+    const char *amount = one_of("--all --all --count=2");
+    unsigned kind = pick("question", 8);
+    if (kind < 3)
+        (void)snprintf(ret_command, size, "msg purge %s%s --queue %s", kind == 0 ? amount : "--yes",
+                       filter, q->name);
+    else if (kind == 3)
+        (void)snprintf(ret_command, size, "dlq purge --yes%s --queue %s", filter, q->name);
+    else if (kind == 4)
+        (void)snprintf(ret_command, size, "dlq redrive %s --yes%s --queue %s", amount, filter,
+                       q->name);
+    else if (kind == 5)
+        (void)snprintf(ret_command, size, "msg move --yes%s%s --to %s --queue %s",
+                       has_rate() ? " --rate 2" : "", filter, some_destination(q->name), q->name);
+    else if (kind == 6 || !draw.has[DELETIONS])
+        (void)snprintf(ret_command, size, "msg promote --all --yes%s --queue %s", filter, q->name);
+    else
+        (void)snprintf(ret_command, size, "%s delete %s",
+                       q->name[0] == 's' ? "subscription" : "queue", q->name);
+}
+
+void
 begin_purge(void)
 {
     const struct object *deepest = object_named(some_queue());

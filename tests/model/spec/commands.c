@@ -59,9 +59,11 @@ redrives_without_task(const struct line *l)
 static void
 mark_copy(const struct line *l, struct copy *c, enum mark mark)
 {
-    if (!is_selected(l, c))
+    if (!is_selected(l, c) || (is_answer(l) && !question_has_counted(c)))
         return;
     c->marks |= mark;
+    if (is_answer(l) && !question_is_certain_of(c))
+        return;
     if (l->words[2][0] != '#' && !line_has(l, "--count") && model.result->status == RESULT_DONE &&
         !redrives_without_task(l))
         c->promises |= mark;
@@ -75,8 +77,7 @@ mark_pending(const struct line *l, const struct object *q, enum mark mark, bool 
             mark_copy(l, c, mark);
 }
 
-/* The dlq commands include the messages that q has moved to its dead-letter queue. */
-static bool
+bool
 is_dead_letter_of(const struct copy *c, const struct object *q)
 {
     return c->state == DEAD ? c->queue == q : c->source == q && c->queue == q->dead_letter_queue;
@@ -98,7 +99,8 @@ static void
 start_task(struct object *q, enum task_type type, const char *other)
 {
     q->tasks[type] =
-        (struct task){true, other != NULL ? object_named(other) : NULL, .started_ms = UNLIMITED};
+        (struct task){true, is_answer(model.line),
+                      .other = other != NULL ? object_named(other) : NULL, .started_ms = UNLIMITED};
     (void)snprintf(q->tasks[type].filter, sizeof q->tasks[type].filter, "%s",
                    filter_of(model.line));
     if (line_has(model.line, "--count"))
@@ -129,7 +131,7 @@ commands_may_return(const struct copy *c)
 {
     const struct task *task = &c->queue->tasks[DO_RETURN];
     const struct object *origin = origin_of_copy(c);
-    if (!task->is_running || origin == NULL)
+    if (!task->is_running || origin == NULL || (task->is_answer && !question_has_counted(c)))
         return false;
     enum death death = c->content.last_step->death;
     bool is_named = task->serial != 0 || (task->filter[0] == 'o' && !strchr(task->filter, '*'));
@@ -155,7 +157,8 @@ start_return(const struct line *l, struct object *holder)
     EACH_OBJECT (q)
         task->permitted |= accepts_returns(q, task->caller) ? q->bit : 0;
     EACH_COPY (c, holder)
-        if (line_has(l, "--all") && commands_may_return(c))
+        if (line_has(l, "--all") && commands_may_return(c) &&
+            (!is_answer(l) || question_is_certain_of(c)))
             c->promises |= TO_RETURN;
 }
 
@@ -181,6 +184,8 @@ commands_delete(const struct copy *c)
     const struct line *l = model.line;
     bool is_all =
         line_is(l, "purge") ? l->by == BY_SQS : line_is(l, "msg delete") || line_has(l, "--all");
+    if (is_answer(l) && !question_has_counted(c))
+        return false;
     if (line_is(l, "dlq purge") || line_is(l, "dlq delete"))
         return is_dead_letter_of(c, queue_of(l)) && is_selected(l, c);
     if (line_is(l, "purge") && l->by == BY_AMQP091 && c->state == DEAD)
@@ -196,6 +201,8 @@ commands_mark_dead_letter(const struct object *q)
 {
     const struct line *l = model.line;
     bool is_starting = (line_is(l, "dlq redrive") || line_is(l, "redrive")) && queue_of(l) == q;
+    if (is_starting ? is_answer(l) : q->tasks[DO_REDRIVE].is_answer)
+        return 0;
     return is_starting || (q->tasks[DO_REDRIVE].is_running && model.now_ms <= model.request_ms &&
                            line_is(l, "wait"))
                ? TO_REDRIVE
@@ -207,6 +214,8 @@ commands_mark_waiting(const struct copy *c)
 {
     const struct task *move = &c->queue->tasks[DO_MOVE];
     uint64_t at_ms = c->entry != NULL ? c->entry->at_ms : model.now_ms;
+    if (move->is_answer && !(move->takes_lag && c->entry != NULL))
+        return 0;
     return move->is_running && at_ms <= move->started_ms && filter_selects(move->filter, c)
                ? TO_MOVE
                : 0;
@@ -228,7 +237,9 @@ commands_skip_lags(void)
     EACH_IN (b, model.bindings)
         if (b->to != NULL && !b->is_paused && (may_be_purging(b->to) || purges_all(b->to)))
             EACH_ARCHIVED (a)
-                a->owed &= a->topic == b->from ? ~b->to->bit : UINT32_MAX;
+                if (a->topic == b->from &&
+                    (may_be_purging(b->to) || !is_answer(model.line) || !question_precedes(a)))
+                    a->owed &= ~b->to->bit;
 }
 
 static void
@@ -238,7 +249,7 @@ purge(const struct line *l, struct object *q)
         memset(q->dedup_ids, 0, sizeof q->dedup_ids);
     EACH_IN (b, model.bindings)
         REQUIRE(b->to != q || b->is_paused || l->by != BY_OPERATOR || !purges_all(q) ||
-                    model.result->lag >= lag_of(q, b->from),
+                    is_answer(l) || model.result->lag >= lag_of(q, b->from),
                 "Honest", "the purge of %s does not report its lag", q->name);
 }
 
@@ -382,6 +393,7 @@ commands_begin(const struct line *l)
             require_permission(q, MAY_MANAGE);
         mark_dead(l, q, TO_REDRIVE);
         q->tasks[DO_REDRIVE].is_running |= task != NULL;
+        q->tasks[DO_REDRIVE].is_answer |= task != NULL && is_answer(l);
     } else if (line_is(l, "move") || line_is(l, "msg move")) {
         start_task(q, DO_MOVE, line_text(l, l->by == BY_SQS ? "to" : "--to"));
         require_permission(q, MAY_MANAGE);
@@ -458,8 +470,8 @@ commands_end(const struct line *l)
         model.result->status == RESULT_DONE && !line_has(l, "--filter") &&
         model.result->holder[0] == '\0')
         EACH_COPY (c, queue_of(l))
-            REQUIRE(c->state != DEAD || c->content.job != 0 || c->since_ms >= model.line_ms ||
-                        c->queue->dead_letter_queue != NULL,
+            REQUIRE(c->state != DEAD || is_answer(l) || c->content.job != 0 ||
+                        c->since_ms >= model.line_ms || c->queue->dead_letter_queue != NULL,
                     "Honest", "a redrive has found no dead letter in %s", c->queue->name);
     if ((line_is(l, "dlq redrive") || line_is(l, "redrive")) &&
         !queue_of(l)->tasks[DO_REDRIVE].is_running)

@@ -255,6 +255,10 @@ see_reschedule(struct copy *c, const struct observation *o)
             : 0;
     REQUIRE((c->marks & TO_RESCHEDULE) || c->queue->tasks[DO_PROMOTE].is_running, "Faithful",
             "message %u of %s was rescheduled without a reason", SERIAL(c), c->queue->name);
+    REQUIRE((c->marks & TO_RESCHEDULE) || !c->queue->tasks[DO_PROMOTE].is_answer ||
+                question_has_counted(c),
+            "Faithful", "message %u of %s was promoted, but not counted", SERIAL(c),
+            c->queue->name);
     set_due_time(c, delay_ms > 0 ? model.line_ms + delay_ms : model.now_ms);
     c->entered_ms = MIN_OF(c->entered_ms, c->due_ms);
     if (!c->is_expiration_stopped) /* No limit starts after the due time. */
@@ -712,6 +716,7 @@ see_death(struct copy *c, const struct observation *o)
     c->content.died_in = o->death == DIED_REJECTED ? 0 : c->content.died_in | q->bit;
     c->death = o->death;
     c->marks = commands_mark_dead_letter(q);
+    question_see_death(c);
     set_state(c, DEAD);
 }
 
@@ -867,7 +872,8 @@ count_deletion(const struct copy *c)
     EACH_COPY (older, c->queue)
         if (!by_earlier && !model.has_migrated && line_has(model.line, "--count") &&
             c->cause == PUBLISHED && older->cause == PUBLISHED && older->number < c->number &&
-            older->since_ms < model.line_ms)
+            older->since_ms < model.line_ms &&
+            (!is_answer(model.line) || question_is_certain_of(older)))
             older->promises |= older->marks & TO_DELETE;
     model.deleted_min += !by_earlier;
     model.deleted_max += by_line;

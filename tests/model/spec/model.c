@@ -150,6 +150,8 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
                 "Honest", "a dry run has promised a redrive into a queue that keeps no message");
     if (r->status != RESULT_DONE || line_has(l, "--dry-run"))
         return;
+    if (is_answer(l))
+        question_begin_answer(l);
     if (line_is(l, "node")) {
         start_cluster(l);
     } else if (line_is(l, "credit")) {
@@ -161,6 +163,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
     } else if (line_is(l, "failover") || line_is(l, "transfer") || line_is(l, "restart") ||
                line_is(l, "migrate")) {
         change_leader();
+        question_see_leader_change();
     } else if (line_is(l, "consume")) {
         start_consumer(l);
     }
@@ -230,6 +233,8 @@ model_observe(const struct observation *o)
         consumer->is_ready &= !line_has(model.line, "elsewhere"); /* It now refuses some. */
         consumer->settled_ms = o->at_ms;
     }
+    if (o->type == SAW_DELETION)
+        question_see_deletion(q);
     if (o->type == SAW_DELETION)
         publish_see_deletion(q);
     else if (o->type == SAW_PURGE_END)
@@ -302,4 +307,5 @@ model_end_line(uint64_t now_ms)
         object_named(l->words[1])->used_ms =
             MAX_OF(object_named(l->words[1])->used_ms, model.line_ms);
     commands_end(l);
+    question_end_line(l);
 }

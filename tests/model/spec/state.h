@@ -198,6 +198,7 @@ struct copy {
 
     unsigned marks;    /* What running commands may do to it. */
     unsigned promises; /* The marks that a command must act on or report. */
+    bool is_counted;   /* The last question has counted it. */
     bool is_forwarded; /* As a dead letter, it is bound for the dead-letter exchange. */
     enum death death;  /* As a dead letter, the reason. */
     bool is_operator_work;
@@ -208,6 +209,8 @@ struct copy {
 
 struct task {
     bool is_running;
+    bool is_answer;       /* It may take only the messages that a question has counted. */
+    bool takes_lag;       /* As an answer, it may also take those that were in the lag. */
     struct object *other; /* The target of a move or return, or the topic of a replay. */
     uint64_t count;       /* The messages that a replay or move has passed on. */
     uint64_t count_min;   /* The messages that a replay must deliver. */
@@ -576,6 +579,23 @@ void commands_end(const struct line *l);
 /* Checks the reply to a pending purge, which excuses no deletion afterwards. */
 void commands_see_purge_end(struct object *q, const struct observation *o);
 void commands_see_task_end(struct object *q, const struct observation *o);
+/* The dlq commands include the messages that q has moved to its dead-letter queue. */
+bool is_dead_letter_of(const struct copy *c, const struct object *q);
+
+/* --- questions.c --- */
+
+bool is_answer(const struct line *l);
+/* Returns true if the topic has certainly accepted the message after the last question. */
+bool question_precedes(const struct archived *a);
+/* Returns true if an answer may affect the message. */
+bool question_has_counted(const struct copy *c);
+/* Returns true if an answer that selects the message must affect it. */
+bool question_is_certain_of(const struct copy *c);
+void question_begin_answer(const struct line *l);
+void question_end_line(const struct line *l);
+void question_see_death(struct copy *c);
+void question_see_deletion(const struct object *q);
+void question_see_leader_change(void);
 
 /* --- progress.c --- */
 

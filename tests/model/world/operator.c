@@ -112,6 +112,48 @@ put_archive_start(const struct line *l, char word[WORD_BYTES])
     bytes_fini(&text);
 }
 
+/* --- Questions --- */
+
+/* The command of the last question that had a reply, and the as_of of that reply. */
+static struct {
+    char command[WORD_BYTES];
+    char option[WORD_BYTES];
+} question;
+
+/* Joins the words of a question or an answer that both have. */
+static void
+put_question(const struct line *l, char command[WORD_BYTES])
+{
+    command[0] = '\0';
+    for (unsigned i = 0; i + 1 < l->count; i++)
+        if (strcmp(l->words[i], "--dry-run") != 0)
+            (void)snprintf(command + strlen(command), WORD_BYTES - strlen(command), "%s ",
+                           l->words[i]);
+}
+
+static void
+remember_question(const struct line *l, const struct json_object *reply, struct result *ret_result)
+{
+    const struct json_member *as_of = json_find(reply, "as_of");
+    uint64_t skipped = reply_number(reply, "skipped");
+    if (as_of == NULL)
+        fail_run("Honest", "a dry run has no as_of");
+    put_question(l, question.command);
+    (void)snprintf(question.option, WORD_BYTES, "--as-of=%.*s", (int)as_of->value.size,
+                   (const char *)as_of->value.data);
+    ret_result->counted = reply_number(reply, "purged") + (skipped == NEVER ? 0 : skipped);
+}
+
+/* Replaces the word `answer`. Returns false if the last question was about another command. */
+static bool
+resolve_answer(const struct line *l, char word[WORD_BYTES])
+{
+    put_question(l, word);
+    bool is_same = strcmp(word, question.command) == 0;
+    memcpy(word, question.option, WORD_BYTES);
+    return is_same;
+}
+
 /* --- Commands --- */
 
 struct invocation {
@@ -129,7 +171,8 @@ static bool
 parse(const struct line *l, struct invocation *x, struct result *ret_result)
 {
     char error[OPTIONS_ERROR_BYTES];
-    for (unsigned i = 0; i < l->count; i++) {
+    unsigned count = l->count - line_has(l, "ask");
+    for (unsigned i = 0; i < count; i++) {
         char *word = x->args[i] = x->words[i];
         (void)snprintf(word, WORD_BYTES, "%s", l->words[i]);
         if (i > 0 && strcmp(l->words[i - 1], "--from") == 0 && strcmp(word, "start") == 0)
@@ -138,11 +181,12 @@ parse(const struct line *l, struct invocation *x, struct result *ret_result)
             *space = ' ';
         if (script_is_subscriber(word) && find_queue(word) != NULL)
             (void)snprintf(word, WORD_BYTES, "%s", find_queue(word)->name);
-        if (word[0] == '#' && !resolve(l, word))
+        if ((word[0] == '#' && !resolve(l, word)) ||
+            (strcmp(word, "answer") == 0 && !resolve_answer(l, word)))
             return false;
     }
     memset(&x->options, 0, sizeof x->options);
-    if (!options_read(&x->options, SCOPE_CLI, l->count, x->args, x->args, &x->count, error)) {
+    if (!options_read(&x->options, SCOPE_CLI, count, x->args, x->args, &x->count, error)) {
         ret_result->status = RESULT_FAILED;
         (void)snprintf(ret_result->text, sizeof ret_result->text, "%.250s", error);
         return false;
@@ -230,6 +274,8 @@ run_command(const struct line *l, struct result *ret_result)
     put_command(l, &x);
     const struct json_object *reply = node_command(l->key, x.argv, ret_result);
     read_counts(l, reply, ret_result);
+    if (line_has(l, "ask") && ret_result->status == RESULT_DONE)
+        remember_question(l, reply, ret_result);
     if (line_is(l, "dlq redrive") && json_find(reply, "forwarded") != NULL)
         script_name_of(state_queue_by_name(world->leader, json_find(reply, "queue")->value),
                        ret_result->holder);

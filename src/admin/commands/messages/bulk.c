@@ -3,10 +3,13 @@
  *
  * Each record is atomic, but the command is not. If leadership is lost between two
  * records, the command ends and the earlier records remain applied. Messages that
- * arrive during the operation have higher ids than its range and are not affected. */
+ * arrive during the operation have higher ids than its range and are not affected.
+ *
+ * Every dry run counts with a new struct as_of, and returns it for --as-of. */
 #include "admin/commands/messages/bulk.h"
 
 #include "admin/authz.h"
+#include "admin/commands/as_of.h"
 #include "admin/commands/messages/forwarded.h"
 #include "base/json/json.h"
 #include "base/mem.h"
@@ -14,6 +17,7 @@
 #include "base/text/quantity.h"
 #include "broker/core/internal.h"
 #include "broker/delivery/forwarded.h"
+#include "broker/delivery/trim.h"
 #include "broker/operator/dead_letter_notes.h"
 #include "broker/operator/operate.h"
 #include "queue/message/bulk.h"
@@ -38,6 +42,8 @@ struct bulk_context {
     bool may_expire;
     char queue[STORED_NAME_BYTES + 1];
     char origin[STORED_NAME_BYTES + 1]; /* bulk.origin may point to it. */
+    uint64_t number;                    /* The queue's number. */
+    struct as_of as_of;                 /* bulk.as_of may point to it. */
     struct filter_storage storage;
 };
 
@@ -186,7 +192,8 @@ read_filter(struct command *command, struct bulk *bulk, const char *pair, unsign
                      TERMS[term].max_bytes);
         return false;
     }
-    if (read_term(bulk, term, value, command_now_ms(command)))
+    uint64_t now_ms = bulk->as_of != NULL ? bulk->as_of->before_ms - 1 : command_now_ms(command);
+    if (read_term(bulk, term, value, now_ms))
         return true;
     command_fail(command, EXIT_USAGE, "--filter %s: %s", pair, TERMS[term].rule);
     return false;
@@ -237,12 +244,14 @@ static void
 reply(struct command *command, const struct bulk_context *context)
 {
     bool is_redrive = context->bulk.is_redrive || context->bulk.is_forwarded;
-    const char *verb = is_redrive ? "redriven" : "purged";
+    const char *verb = is_redrive ? "redriven" : context->bulk.is_promotion ? "promoted" : "purged";
     struct json_writer w = command_begin_json(command);
     json_put_string(&w, "queue", context->queue);
     json_put_u64(&w, verb, context->done);
     json_put_u64(&w, "records", context->records);
     json_put_bool(&w, "dry_run", context->is_dry);
+    if (context->is_dry)
+        command_put_as_of(&w, &context->as_of);
     if (context->bulk.is_forwarded)
         json_put_bool(&w, "forwarded", true);
     bytes_printf(&command->text, "%s%s: %llu message%s in queue %s",
@@ -261,7 +270,8 @@ reply(struct command *command, const struct bulk_context *context)
     }
     if (context->lag > 0) {
         json_put_u64(&w, "remaining_archived", context->lag);
-        bytes_printf(&command->text, "; remaining: %llu not yet read from a topic's archive",
+        bytes_printf(&command->text, "; %s %llu not yet read from a topic's archive",
+                     context->bulk.is_promotion ? "also the delayed ones among" : "remaining:",
                      (unsigned long long)context->lag);
     }
     const struct state *s = command_state(command);
@@ -286,6 +296,7 @@ reply_dry_move(struct command *command, const struct bulk_context *context)
     json_put_u64(&w, "moved", context->done);
     json_put_u64(&w, "remaining", context->taken);
     json_put_bool(&w, "dry_run", true);
+    command_put_as_of(&w, &context->as_of);
     bytes_printf(&command->text, "would be moved: %llu message%s of queue %s to %s",
                  (unsigned long long)context->done, plural(context->done), context->queue,
                  command->options.to);
@@ -318,6 +329,8 @@ step_done_cb(struct command *command)
     context->records += result->count > 0;
     context->left -= (uint32_t)result->count;
     if (!result->has_more || (!context->is_all && context->left == 0)) {
+        if (context->is_dry && !context->is_all && context->left == 0)
+            context->as_of.last = scan_copy_bound(&result->last_match, true);
         if (context->bulk.move_to != 0)
             reply_dry_move(command, context);
         else
@@ -334,10 +347,18 @@ static void
 step(struct command *command)
 {
     struct bulk_context *context = command->context;
-    const struct queue *q =
-        state_queue_by_name(command_state(command), slice_from_text(context->queue));
+    const struct queue *q = state_queue(command_state(command), context->number);
+    if (q == NULL) {
+        command_fail_status(command, ST_NOTFOUND, "the queue no longer exists");
+        return;
+    }
+    if (context->is_dry && !as_of_has_passed(command_broker(command), &context->as_of)) {
+        command->then_cb = step;
+        command_reply(command);
+        return;
+    }
     /* The queue can get another dead-letter queue between two steps. */
-    if (q != NULL && context->bulk.states == BULK_STATE_DEAD &&
+    if (context->bulk.states == BULK_STATE_DEAD &&
         !caller_require_shared(command, ACCESS_MANAGE, q))
         return;
     context->bulk.max = context->is_all ? 0 : context->left;
@@ -372,7 +393,7 @@ step(struct command *command)
     command_wait_batch(command, context->result.batch);
 }
 
-/* Creates the context and parses --filter. On failure, sends an error reply, frees the
+/* Creates the context and parses --filter and --as-of. On failure, sends an error reply, frees the
  * command and returns NULL. */
 static struct bulk_context *
 context_new(struct command *command, const struct queue *q, struct bulk bulk)
@@ -388,6 +409,14 @@ context_new(struct command *command, const struct queue *q, struct bulk bulk)
     context->left = (uint32_t)o->count;
     context->is_dry = o->is_dry_run;
     (void)snprintf(context->queue, sizeof context->queue, "%s", q->name);
+    context->number = q->number;
+    context->may_expire = bulk.is_promotion && trim_may_expire(q, NULL);
+    if (o->as_of != NULL && !command_read_as_of(command, q, &context->as_of))
+        return NULL;
+    if (o->is_dry_run)
+        as_of_take(command_broker(command), q, &context->as_of);
+    if (o->as_of != NULL || o->is_dry_run)
+        context->bulk.as_of = &context->as_of;
     if (!command_read_bulk_filter(command, &context->bulk, &context->storage))
         return NULL;
     if (!bulk.is_forwarded || (command_filters_origin(command) && context->bulk.origin.size > 0))
@@ -458,6 +487,7 @@ start_task(struct command *command, const struct queue *q, enum task_kind kind, 
         .max = (uint32_t)o->count,
         .text = context->bulk.text,
         .match = context->bulk.match,
+        .as_of = context->bulk.as_of,
         .forbids_expiry = !o->accepts_expiry,
     };
     if (bulk.is_forwarded)
@@ -469,6 +499,18 @@ start_task(struct command *command, const struct queue *q, enum task_kind kind, 
     command_reply_start(command, q, &spec, broker_start_task(b, q, &spec));
 }
 
+static void
+start_or_count(struct command *command,
+               const struct queue *q,
+               enum task_kind kind,
+               struct bulk bulk)
+{
+    if (!command->options.is_dry_run)
+        start_task(command, q, kind, bulk);
+    else if (context_new(command, q, bulk) != NULL && command_begin_op(command))
+        step(command);
+}
+
 void
 command_bulk_task(struct command *command, enum task_kind kind)
 {
@@ -476,7 +518,7 @@ command_bulk_task(struct command *command, enum task_kind kind)
                               .is_promotion = kind == TASK_PROMOTE};
     const struct queue *q = command_find_queue(command);
     if (q != NULL)
-        start_task(command, q, kind, bulk);
+        start_or_count(command, q, kind, bulk);
 }
 
 void
@@ -486,8 +528,5 @@ command_bulk_forwarded(struct command *command, const struct queue *holder, cons
                               .is_forwarded = true,
                               .origin = slice_from_text(origin),
                               .credential = command->grant.credential};
-    if (!command->options.is_dry_run)
-        start_task(command, holder, TASK_REDRIVE, bulk);
-    else if (context_new(command, holder, bulk) != NULL && command_begin_op(command))
-        step(command);
+    start_or_count(command, holder, TASK_REDRIVE, bulk);
 }

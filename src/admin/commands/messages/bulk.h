@@ -30,7 +30,8 @@ void command_bulk(struct command *command, bool is_redrive, uint8_t states);
 /* Counts the messages that a move to the queue --to would take. Takes ownership of the command. */
 void command_bulk_dry_move(struct command *command);
 /* Starts a redrive, move or promotion as a background task, using --queue, --filter, --count,
- * --rate and --to. Takes ownership of the command and replies with the new task. */
+ * --rate and --to. Takes ownership of the command and replies with the new task. With
+ * --dry-run, which only a promotion may have, counts the messages instead. */
 void command_bulk_task(struct command *command, enum task_kind kind);
 /* Starts or, with --dry-run, counts a redrive of forwarded dead letters. Takes ownership of the
  * command. `origin` is empty for all origins, and the filter origin= replaces it. Unless that filter

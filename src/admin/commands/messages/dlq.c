@@ -170,9 +170,9 @@ handle_dlq_redrive(struct command *command)
 {
     const struct options *o = &command->options;
     if ((command->args[0] != NULL) + o->is_all + (o->count > 0) != 1 ||
-        (command->args[0] != NULL && o->filter != NULL)) {
+        (command->args[0] != NULL && (o->filter != NULL || o->as_of != NULL))) {
         command_fail(command, EXIT_USAGE,
-                     "specify exactly one of ID, --all and --count; --filter requires "
+                     "specify exactly one of ID, --all and --count; --filter and --as-of require "
                      "--all or --count");
         return;
     }

@@ -373,9 +373,10 @@ handle_msg_promote(struct command *command)
 {
     const struct options *o = &command->options;
     if ((command->args[0] != NULL) == o->is_all ||
-        (!o->is_all && (o->filter != NULL || o->rate != 0))) {
-        command_fail(command, EXIT_USAGE,
-                     "specify either ID or --all; --filter and --rate require --all");
+        (!o->is_all && (o->filter != NULL || o->rate != 0 || o->is_dry_run || o->as_of != NULL))) {
+        command_fail(
+            command, EXIT_USAGE,
+            "specify either ID or --all; --filter, --rate, --dry-run and --as-of require --all");
         return;
     }
     const struct queue *q = command_find_queue(command);

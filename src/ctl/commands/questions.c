@@ -1,0 +1,52 @@
+/* Words the questions that count messages before a purge or deletion. */
+#include "base/text/plural.h"
+#include "ctl/cli/answer.h"
+#include "ctl/cli/handlers.h"
+
+static void
+put_purge(const struct options *o,
+          const struct json_object *dry,
+          const char *what,
+          struct bytes *out)
+{
+    struct slice name = slice_from_text(o->queue != NULL ? o->queue : "");
+    if (dry == NULL) {
+        bytes_printf(out, "Delete the %ss", what);
+    } else {
+        uint64_t count = reply_u64(dry, "purged") + reply_u64(dry, "skipped");
+        name = reply_text(dry, "queue");
+        bytes_printf(out, "Delete %llu %s%s", (unsigned long long)count, what, plural(count));
+    }
+    if (o->filter != NULL)
+        bytes_printf(out, " matching '%s'", o->filter);
+    bytes_put_text(out, name.size > 0 ? " from the queue " : " from the queue");
+    bytes_put_slice(out, name);
+    bytes_put_u8(out, '?');
+}
+
+void
+ctl_msg_purge_question(const struct options *o, const struct json_object *dry, struct bytes *out)
+{
+    put_purge(o, dry, o->is_all ? "waiting or in-flight message" : "waiting message", out);
+}
+
+void
+ctl_dlq_purge_question(const struct options *o, const struct json_object *dry, struct bytes *out)
+{
+    put_purge(o, dry, "dead letter", out);
+}
+
+void
+ctl_delete_question(const struct options *o, const struct json_object *dry, struct bytes *out)
+{
+    if (dry == NULL)
+        return;
+    unsigned long long count = reply_u64(dry, "messages") + reply_u64(dry, "lag");
+    unsigned long long delayed = reply_u64(dry, "exchange_delayed");
+    bytes_printf(out, "Delete the %s ", o->state->command->noun);
+    bytes_put_slice(out, reply_text(dry, "name"));
+    bytes_printf(out, " with %llu message%s", count, plural(count));
+    if (delayed > 0)
+        bytes_printf(out, ", up to %llu delayed for it", delayed);
+    bytes_put_text(out, o->is_forced ? ", and all that still arrive?" : "?");
+}
