@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { cpSync, existsSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Client, PYTHON, root, until } from "../e2e/lib/harness.mjs";
+import { Client, PROTON_PYTHON, PYTHON, root, until } from "../e2e/lib/harness.mjs";
 
 /** A queue, topic or subscription. */
 export class Queue {
@@ -84,7 +84,8 @@ export async function runSnippet(cluster, { setup, code, isPython }, isDone) {
     .replace("my-app:SECRET", `my-app:${key.secret}`)
     .replace("=SECRET", `=${key.secret}`)
     .replace("ca.pem", cluster.info.ca);
-  const interpreter = isPython ? PYTHON : process.execPath;
+  const python = code.includes("from proton ") ? PROTON_PYTHON : PYTHON;
+  const interpreter = isPython ? python : process.execPath;
   const child = spawn("sh", ["-c", `${variables}\nexec "$0" "$1"`, interpreter, file], {
     env: {
       ...process.env,

@@ -3,12 +3,12 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { after, before, test } from "node:test";
 import rhea from "rhea-promise";
-import { Cluster, root, until } from "../lib/harness.mjs";
+import { Cluster, PROTON_PYTHON, root, until } from "../lib/harness.mjs";
 import { skipWithout } from "../lib/specification.mjs";
 
 const language = process.env.AMQP_LANGUAGE;
 const command = {
-  python: (name) => [`${root}/build/venv/tests-e2e-amqp-python/bin/python`, `${name}.py`],
+  python: (name) => [PROTON_PYTHON, `${name}.py`],
   javascript: (name) => ["node", name === "specification" ? `${name}.cjs` : `${name}.mjs`],
   go: (name) => [`./${name}`],
   java: (name) => [

@@ -12,6 +12,8 @@ import WebSocket from "ws";
 export const root = join(dirname(fileURLToPath(import.meta.url)), "../../..");
 /** The Python that has the packages of tests/requirements.txt. tests/run installs them. */
 export const PYTHON = join(root, "build/venv/tests/bin/python3");
+/** The Python that has Qpid Proton, which only the suites that need it install, because pip must compile it. */
+export const PROTON_PYTHON = join(root, "build/venv/tests-e2e-amqp-python/bin/python3");
 const script = join(root, "deploy", "local-cluster");
 export const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 /** Sleeps synchronously, which blocks the entire process. */
