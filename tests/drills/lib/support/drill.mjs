@@ -563,8 +563,9 @@ try {
         },
       });
       try {
-        const reply = await enter(link, login("subscriber", { capacity: 256 }));
-        log({ e: "sess", x: link.x, sid: reply.sessionid, cap: 256 });
+        await enter(link, login("subscriber", { capacity: 256 }), ({ sessionid: sid }) =>
+          log({ e: "sess", x: link.x, sid, cap: 256 }),
+        );
         while (draining && !link.shut) await sleep(50);
         if (!link.shut) {
           await link.request({ logout: true }).catch(() => {});
