@@ -109,6 +109,7 @@ const ARGUMENTS = {
   definition: ({ random }) => random.text('{"alternate-exchange":"b"}', '{"max-length":3,"ha-mode":[]}', '{"a":1}'),
   priority: ({ random }) => random.text("0", "-1", "7"),
   queue: ({ queue }) => queue,
+  "as-of": ({ random, pools, queue }) => pools.handle(random, `as_of ${queue}`),
   topic: ({ random, pools }) => pools.name(random, "topic"),
   subscription: ({ random, pools }) => pools.name(random, random.chance(0.7) ? "subscription" : "queue"),
   from: ({ random }) => time(random),

@@ -67,7 +67,7 @@ export class Pools {
     return this.recent(random, pool, EXTREME_IDS[1]);
   }
 
-  /** Returns a receipt handle or task handle of the given pool, sometimes with one character changed. */
+  /** Returns a receipt handle, task handle or as_of of the given pool, sometimes with one character changed. */
   handle(random, pool) {
     const handle = this.recent(random, pool, "none");
     if (!random.isExtreme()) return handle;
@@ -95,7 +95,7 @@ export class Pools {
       };
     for (const [field, value] of Object.entries(reply)) {
       if (field === "task" && typeof value === "string") this.add("task", value);
-      else if (field === "session" || field === "sessionid") this.add(`${field} ${owner}`, value);
+      else if (["session", "sessionid", "as_of"].includes(field)) this.add(`${field} ${owner}`, value);
       else if (typeof value === "string") this.collectIds(owner, value.slice(0, 2000));
       else this.collect(owner, value);
     }
