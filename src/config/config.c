@@ -434,14 +434,19 @@ check_single_key(struct reading *r, const char *name, const char *value)
     return true;
 }
 
-/* Rejects a secret that stands in place of a path. Errors, log lines and the listing would show it. */
+/* Rejects a path that only a shell would understand, and a secret that stands in place of a path.
+ * Errors, log lines and the listing would show the secret. */
 static bool
-check_not_secret(struct reading *r, const struct key *key, const char *value)
+check_path(struct reading *r, const struct key *key, const char *value)
 {
     struct slice id, secret;
     bool is_key = key->offset == offsetof(struct config, one_time_key_file) &&
                   config_parse_access_key(value, &id, &secret);
     bool is_path = key->values != NULL && strcmp(key->values, "path") == 0;
+    if (is_path &&
+        (value[0] == '~' || value[0] == '$' || secret_is_template(slice_from_text(value))))
+        return fail(r, "%s: nothing expands a ~ or a variable here: write the full path",
+                    key->name);
     return !(is_key || (is_path && secret_is_pem(value))) ||
            fail(r, "%s: the value is the contents of a file: save it in one, and give its path",
                 key->name);
@@ -469,7 +474,7 @@ set_value(struct reading *r, const char *name, const char *value)
             return fail(r, "%s is set more than once", KEYS[row].name);
         r->key_sources[row] = r->source;
         bool is_secret = KEYS[i].type == KEY_SECRET || KEYS[i].type == KEY_ACCESS_KEY;
-        if (!is_secret && !check_not_secret(r, &KEYS[i], value))
+        if (!is_secret && !check_path(r, &KEYS[i], value))
             return false;
         bytes_printf(&r->config->listing, "%s = %s\n", name, is_secret ? "(hidden)" : value);
         return set_key(r, &KEYS[i], value);
@@ -484,9 +489,8 @@ check_plain(struct reading *r, const char *name, const char *value)
 {
     struct slice text = slice_from_text(value);
     bool is_token = strcmp(name, "cluster-token") == 0;
-    const char *other =
-        is_token ? "a cluster already has this token, use cluster-token-file"
-                 : "the value must stay, such as a data-dir in use, set its variable instead";
+    const char *other = is_token ? "a cluster already has this token, use cluster-token-file"
+                                 : "a data-dir in use has this name, rename that directory";
     if (secret_begins_with_quote(text))
         return fail(r, "the value is in quotes: remove them. If %s", other);
     if (slice_begins_with(text, "\u00a0"))
@@ -849,12 +853,17 @@ check_plaintext(const struct config *c, char *error, size_t error_size)
     return ST_OK;
 }
 
-/* Checks that sqs-cors-origin is "*" or a single origin without a path. Browsers
- * require an exact match with the page's origin. */
+/* Checks that sqs-cors-origin is "*" or a single origin without a path, and that allowed-origins
+ * has no quotes. Browsers require an exact match with the page's origin. */
 static enum status
 check_origin(const struct config *c, char *error, size_t error_size)
 {
     const char *origin = c->sqs_cors_origin;
+    if (c->allowed_origins != NULL && strpbrk(c->allowed_origins, "\"'") != NULL) {
+        (void)snprintf(error, error_size,
+                       "%s: allowed-origins: an origin is in quotes: remove them", c->file);
+        return ST_INVALID;
+    }
     if (origin == NULL || origin[0] == '\0' || strcmp(origin, "*") == 0)
         return ST_OK;
     const char *host = strstr(origin, "://");

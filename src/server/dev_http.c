@@ -58,6 +58,8 @@ is_listed(const char *list, struct slice text)
     while (*(list += strspn(list, ", \t")) != '\0') {
         struct slice pattern = slice_of(list, strcspn(list, ", \t"));
         list += pattern.size;
+        if (pattern.data[pattern.size - 1] == '/' && pattern.size > text.size)
+            pattern.size--;
         bool is_suffix = slice_skip_prefix(&pattern, "*") && text.size >= pattern.size;
         if (is_same_name(pattern, is_suffix ? slice_after(text, text.size - pattern.size) : text))
             return true;

@@ -14,8 +14,9 @@
 
 #define WHITESPACE " \t\n\r\v\f"
 #define UPPER_CASE "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+#define LOWER_CASE "abcdefghijklmnopqrstuvwxyz"
 #define NAME_BYTES UPPER_CASE "0123456789_"
-#define BASE64     UPPER_CASE "abcdefghijklmnopqrstuvwxyz0123456789+/="
+#define BASE64     UPPER_CASE LOWER_CASE "0123456789+/="
 #define HIDDEN     "(not shown, because it may be a secret)"
 #define GENERATE   "generate one with 'openssl rand -hex 16'"
 
@@ -116,9 +117,8 @@ contains_pair(struct slice text, const char *open, const char *close)
     return false;
 }
 
-/* Returns true for ${NAME}, {{ name }}, $(NAME), <name>, $NAME and %NAME%. */
-static bool
-is_template(struct slice text)
+bool
+secret_is_template(struct slice text)
 {
     static const char *const starts[] = {"${", "{{", "$(", "<"};
     for (size_t i = 0; i < sizeof starts / sizeof starts[0]; i++)
@@ -134,16 +134,32 @@ is_template(struct slice text)
     return size > 0 && slice_equal_text(slice_after(text, size), is_windows ? "%" : "");
 }
 
-/* Returns true for a line such as SHOP_SECRET=value. The padding of base64 is no assignment. */
+/* Returns true for a name that a generated secret is unlikely to begin with. */
+static bool
+is_secret_name(struct slice name)
+{
+    static const char *const endings[] = {"secret", "password", "pass", "token", "key"};
+    for (size_t i = 0; i < sizeof endings / sizeof endings[0]; i++) {
+        size_t size = strlen(endings[i]);
+        if (name.size >= size &&
+            strncasecmp((const char *)name.data + name.size - size, endings[i], size) == 0)
+            return true;
+    }
+    return span(name, NAME_BYTES) == name.size && slice_contains(name, slice_from_text("_"));
+}
+
+/* Returns true for a line such as SHOP_SECRET=value or "password: value". The padding of base64 is
+ * no assignment. */
 static bool
 is_assignment(struct slice text)
 {
     if (slice_contains(text, slice_from_text("HOLDFAST_ACCESS_KEY")))
         return true;
-    (void)slice_skip_prefix(&text, "export ");
-    size_t size = span(text, NAME_BYTES);
-    return size > 0 && size + 1 < text.size && memchr(text.data, '_', size) != NULL &&
-           text.data[size] == '=' && text.data[size + 1] != '=';
+    (void)(slice_skip_prefix(&text, "export ") || slice_skip_prefix(&text, "set "));
+    struct slice name = slice_of(text.data, span(text, NAME_BYTES LOWER_CASE "-."));
+    struct slice rest = trim(slice_after(text, name.size));
+    return is_secret_name(name) && span(rest, "=") < rest.size &&
+           (slice_begins_with(rest, "=") || slice_begins_with(rest, ": "));
 }
 
 static bool
@@ -162,7 +178,7 @@ is_example(struct slice text)
 const char *
 secret_find_error(struct slice secret, bool allows_examples)
 {
-    if (is_template(secret))
+    if (secret_is_template(secret))
         return "the secret is a placeholder that nothing has expanded: give the secret itself, "
                "or " GENERATE;
     if (!allows_examples && is_example(secret))

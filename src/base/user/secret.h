@@ -22,6 +22,9 @@ bool secret_begins_with_quote(struct slice text);
 /* Returns true if the text is enclosed in quotation marks. */
 bool secret_is_quoted(struct slice text);
 
+/* Returns true for ${NAME}, {{ name }}, $(NAME), <name>, $NAME and %NAME%. */
+bool secret_is_template(struct slice text);
+
 /* Returns true if a '#' next to a space or a tab seems to begin a comment. */
 bool secret_has_comment(struct slice text);
 

@@ -65,7 +65,10 @@ is_origin_allowed(const char *allowed, struct slice origin)
         return true;
     while (*allowed != '\0') {
         size_t size = strcspn(allowed, ", \t");
-        if (size == origin.size && strncasecmp(allowed, (const char *)origin.data, size) == 0)
+        /* An address bar shows a final slash, which a browser's Origin header lacks. */
+        bool has_slash = size == origin.size + 1 && allowed[origin.size] == '/';
+        if ((size == origin.size || has_slash) &&
+            strncasecmp(allowed, (const char *)origin.data, origin.size) == 0)
             return true;
         allowed += size + strspn(allowed + size, ", \t");
     }

@@ -48,7 +48,7 @@ function applyKey(id, definition, env) {
 }
 
 before(async () => {
-  cluster = await Cluster.up({ nodes: 1, set: { "allowed-origins": "https://a.example, https://b.example" } });
+  cluster = await Cluster.up({ nodes: 1, set: { "allowed-origins": "https://a.example, https://b.example/" } });
   [node] = cluster.info.nodes;
   config = readFileSync(join(node.dir, "holdfast.conf"), "utf8");
 });
@@ -68,13 +68,19 @@ test("a template, quotes or a comment never become a secret", async () => {
     [`“${SECRET}”`, /in quotes/],
     [`${SECRET} # production`, /comment/],
     [`SHOP_SECRET=${SECRET}`, /NAME=VALUE/],
+    [`SECRET=${SECRET}`, /NAME=VALUE/],
+    [`shop_token="${SECRET}"`, /NAME=VALUE/],
+    [`SHOP_SECRET = ${SECRET}`, /NAME=VALUE/],
   ]) {
     fails(check({ HOLDFAST_INITIAL_ADMIN_KEY: `admin:${secret}` }), cause);
     fails(applyKey("shop", { "secret-env": "SECRET" }, { SECRET: secret }), cause);
     fails(applyKey("shop", { "secret-file": write(`shop:${secret}\n`) }), cause);
   }
   fails(daemon(["--dev", "--base-port", "0", "--key", "dev:${PRIVATE}", "--", "true"]), /nothing has expanded/);
+  fails(applyKey("shop", { "secret-file": write(`password: ${SECRET}\n`) }), /NAME=VALUE/);
   assert.ok(await logsIn("shop", SECRET));
+  for (const secret of [`${SECRET}Key==`, `aB3=${SECRET}`])
+    succeeds(check({ HOLDFAST_INITIAL_ADMIN_KEY: `admin:${secret}` }));
 });
 
 test("a key that already has such a secret keeps working, also in definitions", async () => {
@@ -143,7 +149,10 @@ test("holdfast.conf may come from Windows, and quotes or a comment are refused w
     ["data-dir = /x/data # on the SSD", /:1: a # comment follows/],
     ["data-dir = /x/data# on the SSD", /:1: a # comment follows/],
     ["data-dir =\u00a0/x/data", /:1: .*no-break space/],
-    ['data-dir = "/x/data"', /:1: the value is in quotes/],
+    ['data-dir = "/x/data"', /:1: the value is in quotes.*rename that directory/],
+    ["data-dir = ~/data", /:1: data-dir: nothing expands/],
+    ["data-dir = $HOME/data", /:1: data-dir: nothing expands/],
+    ["data-dir = /x/${NODE}/data", /:1: data-dir: nothing expands/],
     [`cluster-token = '${SECRET}'`, /:1: the value is in quotes.*cluster-token-file/],
     [`initial-admin-key = admin:${SECRET} # ours`, /:1: a # comment follows/],
   ])
@@ -173,7 +182,8 @@ test("setup takes a certificate and a key from Windows", () => {
   succeeds(ctl(["setup", "create", "a.example", "--dir", "from-windows", "--certs", own, "--no-host-check"]));
 });
 
-test("allowed-origins takes commas", async () => {
+test("allowed-origins takes commas and a final slash, and refuses quotes", async () => {
+  fails(check({ HOLDFAST_ALLOWED_ORIGINS: 'https://a.example, "https://b.example"' }), /an origin is in quotes/);
   const open = (Origin) => Client.open(node.url, cluster.ca, { headers: { Origin } });
   for (const origin of ["https://a.example", "https://b.example"]) (await open(origin)).drop();
   await assert.rejects(open("https://c.example"), /400/);
