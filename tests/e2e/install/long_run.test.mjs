@@ -45,7 +45,8 @@ before(() => {
     "tests/run",
     readFileSync(join(root, "tests/run"), "utf8").replace(/^main "\$@"$/m, () => STUBS),
   );
-  cpSync(join(root, "tests/e2e/one"), join(tree, "tests/e2e/one"));
+  for (const file of ["tests/e2e/one", "tests/e2e/lib/end_after_failure.mjs"])
+    cpSync(join(root, file), join(tree, file));
   write("skips.mjs", 'import test from "node:test";\ntest("mounts", { skip: "needs root" }, () => {});\n');
   write("deploy/check-toolchain", "#!/bin/sh\n");
   write("deploy/install-deps", "#!/bin/sh\n");
