@@ -96,7 +96,9 @@ AS_IF([test -n "$enable_sanitizers"],
      [AC_MSG_RESULT([no])
       AC_MSG_ERROR([the sanitizers' run time was not found: run deploy/install-deps])])
    CFLAGS=$hf_saved_CFLAGS],
-  [AS_CASE([" $CFLAGS "], [*" -O0 "*], [],
+  [# pkg-config also names libraries that the programs do not use, and that the image lacks.
+   HF_LDFLAGS="$HF_LDFLAGS -Wl,--as-needed"
+   AS_CASE([" $CFLAGS "], [*" -O0 "*], [],
      [*" -O"*], [HF_HARDEN="$HF_HARDEN -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2"])])
 
 AS_CASE([" $CFLAGS $CPPFLAGS "], [*NDEBUG*],

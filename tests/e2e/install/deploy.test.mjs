@@ -168,6 +168,13 @@ test("a failed installation of the toolchains does not put the current directory
   assert.match(result.stdout, /^1 \//);
 });
 
+test("the server needs only the part of libevent that the image contains", (t) => {
+  const { stdout } = run("readelf", ["--dynamic", program("server", "holdfastd")]);
+  if (/lib[at]san/.test(stdout)) return t.skip("the server has a sanitizer");
+  assert.match(stdout, /\[libevent_core-/);
+  assert.doesNotMatch(stdout, /\[libevent-/);
+});
+
 test("both programs and the nodes report the same version", async () => {
   const [, version] = run(program("server", "holdfastd"), ["--version"]).stdout.match(/^holdfastd (\S+)\n$/);
   assert.equal(run(program("ctl", "holdfastctl"), ["--version"]).stdout, `holdfastctl ${version}\n`);
