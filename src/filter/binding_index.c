@@ -94,7 +94,7 @@ label_of_value(const struct amqp091_field *f, uint8_t number[8])
         return label_of(KIND_NAN, f->data);
     else
         memcpy(number, &real, 8);
-    return label_of(KIND_VALUE + f->type, slice_of(number, 8));
+    return label_of(KIND_VALUE + (unsigned)f->type, slice_of(number, 8));
 }
 
 static int

@@ -66,7 +66,7 @@ add_run(struct stats_series *series, const struct stats_run *run)
         /* The shares are differences of rounded sums, so they add up to the count. */
         for (enum stats_count c = 0; c < STATS_COUNTS; c++) {
             uint64_t count = run->columns[STATS_FIRST_COUNT + c];
-            step->values[SERIES_LEVELS + c] +=
+            step->values[SERIES_LEVELS + (unsigned)c] +=
                 count * through / (end - start) - count * before / (end - start);
         }
         work_charge(series->broker, WORK_VISIT_STEPS);
