@@ -488,7 +488,8 @@ enum script {
     SCRIPT_MANY,
 };
 
-#define KINDS (FAULT_KIND_COUNT + SCRIPT_MANY + 1)
+#define FIRST_SCRIPT ((uint32_t)FAULT_KIND_COUNT)
+#define KINDS        (FIRST_SCRIPT + SCRIPT_MANY + 1)
 
 static void
 put_kind(struct generator *k, uint32_t kind)
@@ -540,27 +541,27 @@ weight(const struct plan_options *o, uint32_t kind)
     z = (z ^ (z >> 30)) * UINT64_C(0xBF58476D1CE4E5B9);
     uint64_t x = (z ^ (z >> 27)) % 8;
     bool is_change = kind == FAULT_GROW || kind == FAULT_SHRINK || kind == FAULT_REPLACE ||
-                     kind == FAULT_KIND_COUNT + SCRIPT_CHANGE;
+                     kind == FIRST_SCRIPT + SCRIPT_CHANGE;
     bool is_for_three = kind == FAULT_FLIP || kind == FAULT_WIPE || kind == FAULT_CORRUPT ||
-                        kind == FAULT_KIND_COUNT + SCRIPT_LAST_COPY ||
-                        kind == FAULT_KIND_COUNT + SCRIPT_INSTALLS;
+                        kind == FIRST_SCRIPT + SCRIPT_LAST_COPY ||
+                        kind == FIRST_SCRIPT + SCRIPT_INSTALLS;
     if (kind == FAULT_MARK || kind == FAULT_KEEP || (is_change && !o->has_members) ||
         (is_for_three && o->nodes < 3))
         return 0;
-    if (kind == FAULT_KIND_COUNT + SCRIPT_LOST_WRITES && !o->is_chaos)
+    if (kind == FIRST_SCRIPT + SCRIPT_LOST_WRITES && !o->is_chaos)
         return 0;
     if (kind == FAULT_UNCUT)
         return 5;
     /* Most seeds have no clock steps, because a step makes the checks of delays and
      * timeouts less strict. */
-    if (kind == FAULT_KIND_COUNT + SCRIPT_CLOCKS)
+    if (kind == FIRST_SCRIPT + SCRIPT_CLOCKS)
         return x < 6 ? 0 : x;
-    if (kind == FAULT_TRANSFER || kind == FAULT_KIND_COUNT + SCRIPT_INSTALLS ||
-        kind == FAULT_KIND_COUNT + SCRIPT_TRANSFERS || kind == FAULT_KIND_COUNT + SCRIPT_GIVEN_UP)
+    if (kind == FAULT_TRANSFER || kind == FIRST_SCRIPT + SCRIPT_INSTALLS ||
+        kind == FIRST_SCRIPT + SCRIPT_TRANSFERS || kind == FIRST_SCRIPT + SCRIPT_GIVEN_UP)
         return x;
     if (kind == FAULT_CORRUPT)
         return 2 * x;
-    if (kind == FAULT_KIND_COUNT + SCRIPT_CHANGE)
+    if (kind == FIRST_SCRIPT + SCRIPT_CHANGE)
         return 8 * x;
     if (kind >= FAULT_KIND_COUNT)
         return 3 * x;

@@ -876,15 +876,15 @@ START_TEST(a_dead_letter_stays_while_its_job_id_is_taken)
     ck_assert_uint_eq(result.count, 2);
     ck_assert_uint_eq(result.taken, 2);
     ck_assert_uint_eq(demo()->counts.dead, 2);
-    ck_assert_mem_eq(find(0).id.b, owner.b, UUID_SIZE);
-    ck_assert_mem_eq(find(JOBS).id.b, dead.b, UUID_SIZE);
+    ck_assert_int_eq(memcmp(find(0).id.b, owner.b, UUID_SIZE), 0);
+    ck_assert_int_eq(memcmp(find(JOBS).id.b, dead.b, UUID_SIZE), 0);
     if (_i & 2)
         return;
     dead = CONTAINER_OF(tree_first(&demo()->dead), struct message, in_ids)->id;
     ck_assert_int_eq(broker_redrive(w.b, slice_from_text("demo"), &dead, false, &batch), ST_EXISTS);
     ck_assert_uint_eq(change(JOBS, 0, ""), 0);
     ck_assert_int_eq(broker_redrive(w.b, slice_from_text("demo"), &dead, false, &batch), ST_OK);
-    ck_assert_mem_eq(find(JOBS).id.b, dead.b, UUID_SIZE);
+    ck_assert_int_eq(memcmp(find(JOBS).id.b, dead.b, UUID_SIZE), 0);
 }
 END_TEST
 
