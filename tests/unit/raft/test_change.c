@@ -258,7 +258,7 @@ START_TEST(a_new_node_in_an_existing_cluster_is_marked_as_rejoining)
     diskrig_close(&g, false);
     ck_assert_int_eq(diskrig_open_disk(&g), ST_OK);
     ck_assert(disk_is_rejoining(g.disk) && !disk_is_joining(g.disk));
-    const auto history = history_id_text(disk_rlog(g.disk)->found.history);
+    auto history = history_id_text(disk_rlog(g.disk)->found.history);
     ck_assert_str_eq(history.text, "0000000000000007-0-00000009");
     diskrig_close(&g, false);
     diskrig_fini(&g);

@@ -15,7 +15,7 @@ set_rate(enum setting_id id, const char *text)
 {
     uint64_t rate;
     ck_assert_int_eq(setting_parse(id, slice_from_text(text), &rate), ST_OK);
-    const auto formatted = rate_format(rate);
+    struct quantity_text formatted = rate_format(rate);
     ck_assert_str_eq(formatted.text, text);
     set_setting(&w, id, rate);
 }
