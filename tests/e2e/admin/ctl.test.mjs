@@ -419,7 +419,7 @@ test("an error names its cause and the fix", () => {
   assert.match(error("pub", "x", "--context", "nowhere"), /there is no context 'nowhere'/);
   assert.match(error("pub", "x", ...wss(), "--login-file", cluster.info.ca), /ca\.pem: the file contains no login/);
   assert.match(
-    error("cluster", "format-version", "2", ...node()),
+    error("cluster", "format-version", "99", ...node()),
     /every member must be running a release that supports it/,
   );
   assert.match(
