@@ -27,7 +27,7 @@ test("a fanout exchange delivers to every queue, also when the application start
   }
 });
 
-// The test follows the section "Celery" of docs/guides/sqs.md.
+// The test follows the section "Connect over SQS" of docs/guides/celery.md.
 test("a Celery worker connects over HTTPS if botocore's own CA bundle contains the cluster's CA", async (t) => {
   const [bundle] = fixture.run([
     "venv/bin/python",
@@ -79,7 +79,7 @@ for (const [title, brokerUrl] of [
   test(`${title}, a schedule replaces Celery beat, and each task has its own id and can be retried`, async (t) => {
     const env = { BROKER_URL: brokerUrl(fixture.node) };
     const worker = await startWorker(t, "beat", env);
-    runRecipe("celery-beat", title);
+    runRecipe("celery", title);
     fixture.ctl("schedule", "set", "sales-report", "--every", "1s");
     const ids = () =>
       new Set(worker.lines().flatMap((line) => /report sales 8 ([0-9a-f-]{36})$/.exec(line)?.[1] ?? []));
