@@ -1,7 +1,7 @@
 /* Defines the rules that detect problems of the cluster, a node or a queue.
  *
  * The console, holdfastctl and the metrics all use these rules, so their results agree.
- * holdfast-diagnostics(7) lists the problems, and problem_text.h describes them to
+ * docs/operations/troubleshooting.md defines the problems, and problem_text.h describes them to
  * users. */
 #ifndef HF_DIAGNOSTICS_PROBLEMS_H
 #define HF_DIAGNOSTICS_PROBLEMS_H
