@@ -6,7 +6,7 @@ import { count, route, splitHost } from "./format.js";
 import { chosenHost, hasHosts } from "./hosts.js";
 import { buttonRow, confirmAction, button, closeButton, copyButton, detailList, field, form } from "./parts.js";
 import { countAndAsk } from "./question.js";
-import { action, openDialog } from "./screen.js";
+import { action, closeDialogAndVisit, openDialog } from "./screen.js";
 import { subscriptionFields, withoutUnusedScope } from "./subscriptions.js";
 
 function showCreated(created) {
@@ -69,7 +69,7 @@ export function deleteButton(kind, name, contents) {
       verb: `Delete it with ${contents ?? count(messages + lag, "message") + (force ? " or more" : "")}`,
       async work() {
         await answer({ force });
-        location.hash = route(["topic", "exchange"].includes(kind) ? "topics" : "queues");
+        closeDialogAndVisit(route(["topic", "exchange"].includes(kind) ? "topics" : "queues"));
         return `Deleted ${name}.`;
       },
     });

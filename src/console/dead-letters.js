@@ -21,7 +21,7 @@ import {
 } from "./parts.js";
 import { countAndAsk } from "./question.js";
 import { isRedriving } from "./tasks.js";
-import { action, closeDialog, openDialog, showToast } from "./screen.js";
+import { action, dismissDialog, openDialog, showToast } from "./screen.js";
 import { confirmTransfer, matchFilter } from "./transfer.js";
 
 const RECOUNT_PAUSE_FACTOR = 10; // the pause between two runs of "dlq groups", as a multiple of its duration
@@ -203,7 +203,7 @@ function sampleNote({ top, scanned, total }) {
 
 function reasonTable(queue, reasons, mayAct, showMessages) {
   function show(group) {
-    closeDialog();
+    dismissDialog();
     showMessages(group);
   }
   const reasonCell = (group) => [

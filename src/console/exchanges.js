@@ -4,7 +4,7 @@ import { h } from "./dom.js";
 import { route, splitHost, topicName } from "./format.js";
 import { chosenHost } from "./hosts.js";
 import { button, checkField, field, form, selectField } from "./parts.js";
-import { closeDialog, openDialog, showToast } from "./screen.js";
+import { closeDialog, closeDialogAndVisit, openDialog, showToast } from "./screen.js";
 
 const TYPES = ["direct", "fanout", "topic", "headers", "x-delayed-message"];
 const NAME = { required: true, autofocus: true, maxlength: 255 };
@@ -15,8 +15,8 @@ function openNewExchangeDialog() {
   async function create({ durable, internal, autoDelete, ...values }) {
     const flags = { transient: !durable, internal: Boolean(internal), "auto-delete": Boolean(autoDelete) };
     const { created, topic } = await runCommand("exchange/create", { ...values, ...flags });
-    closeDialog();
-    if (created && maySee(topicName(topic))) location.hash = route("topic", topic);
+    if (created && maySee(topicName(topic))) closeDialogAndVisit(route("topic", topic));
+    else closeDialog();
     showToast(created ? `Created the exchange ${values.name}.` : `${values.name} already exists.`);
   }
   openDialog({

@@ -20,7 +20,7 @@ import {
   queueLink,
   section,
 } from "./parts.js";
-import { action, closeDialog, draw, openDialog, showToast } from "./screen.js";
+import { action, closeDialog, closeDialogAndVisit, draw, openDialog, showToast } from "./screen.js";
 import { runWithExpiryCheck } from "./transfer.js";
 
 const EVENTS = {
@@ -196,7 +196,7 @@ function buttons({ id, queue, state, reason, origin }) {
         if (state !== "dead" || error.status !== 404) throw error;
         return sendAdminRequest(queue, { ...request, details: true });
       });
-      location.hash = route("queue", queue);
+      closeDialogAndVisit(route("queue", queue));
       return "Deleted 1.";
     },
   };
@@ -238,7 +238,7 @@ function jobButtons(message) {
     verb: "Delete the job",
     async work() {
       await changeJob("cancel", message);
-      location.hash = route("queue", queue);
+      closeDialogAndVisit(route("queue", queue));
       return `Cancelled ${job}.`;
     },
   };

@@ -1,8 +1,9 @@
 // The components that screens and dialogs share.
+import { ApiError } from "./api.js";
 import { isLive } from "./connection.js";
 import { h } from "./dom.js";
 import { number, route, splitHost, targetParts } from "./format.js";
-import { action, closeDialog, openDialog, showToast } from "./screen.js";
+import { action, closeDialog, dismissDialog, openDialog, showToast } from "./screen.js";
 
 const WORD_MAX = 16;
 
@@ -95,7 +96,7 @@ export function button(text, onclick, attributes) {
 
 export const mainButton = (text, onclick, attributes) => button(text, onclick, { class: "main", ...attributes });
 export const localButton = (text, onclick, attributes) => button(text, onclick, { disabled: false, ...attributes });
-export const closeButton = (text, attributes) => localButton(text, closeDialog, attributes);
+export const closeButton = (text, attributes) => localButton(text, dismissDialog, attributes);
 export const buttonRow = (...buttons) => h("div.button-row", buttons);
 
 /** Returns a button that copies content. The button also shows the result, because a dialog covers the toast. */
@@ -148,12 +149,46 @@ export function filterField(label, value, onchange) {
   return h("input.filter", { type: "search", placeholder: label, "aria-label": label, maxlength: 120, value, oninput });
 }
 
-/** Returns the form of a dialog. submit() receives the values of the non-empty fields, by name. */
+/** Returns the label of a form's field in quotes, or undefined if the form has no field with this name. */
+export function fieldLabel(element, name) {
+  const label = element.elements.namedItem(name)?.labels?.[0];
+  const text = label && document.createTreeWalker(label, NodeFilter.SHOW_TEXT).nextNode().data;
+  return text && `"${text.replace(/ \(.*\)$/, "")}"`;
+}
+
+/** Replaces the options in the server's error with the labels of their fields. Other quoted text is left as it is. */
+const withLabels = (message, element) =>
+  message.replace(
+    /--([a-z][a-z-]*)|(?<=[Tt]he field )'([a-z-]+)'|(?<!\w)'[^']*'/g,
+    (text, option, member) => fieldLabel(element, option ?? member ?? "") ?? text,
+  );
+
+/** Returns the values of a form's non-empty fields, by name. A line that the user has typed is trimmed. */
+function filledIn(element) {
+  const isTyped = (input) => input.type === "text" && input.value !== input.defaultValue;
+  const entries = [...new FormData(element)].map(([name, value]) => [
+    name,
+    isTyped(element.elements.namedItem(name)) ? value.trim() : value,
+  ]);
+  return Object.fromEntries(entries.filter(([, value]) => value !== ""));
+}
+
+/**
+ * Returns the form of a dialog. submit() receives the values of the non-empty fields, by name, and the form's element.
+ * A field should have the name of the command's option, so that an error can name the field instead.
+ */
 export function form(verb, submit, ...fields) {
-  const filledIn = (element) => Object.fromEntries([...new FormData(element)].filter(([, value]) => value !== ""));
+  async function onsubmit({ target }) {
+    try {
+      await submit(filledIn(target), target);
+    } catch (error) {
+      if (error instanceof ApiError) error.message = withLabels(error.message, target);
+      throw error;
+    }
+  }
   return h(
     "form",
-    { onsubmit: action((event) => submit(filledIn(event.target))) },
+    { onsubmit: action(onsubmit) },
     fields,
     buttonRow(mainButton(verb, null, { type: "submit" }), closeButton("Cancel")),
   );
@@ -164,8 +199,7 @@ export function form(verb, submit, ...fields) {
  * and returns the text of the toast, or null if it has opened another dialog instead.
  */
 export function confirmAction({ title, text, verb, work }) {
-  const proceed = action(async (event) => {
-    if (event.detail > 1) return; // A double click must not answer a dialog that its first click has opened.
+  const proceed = action(async () => {
     const outcome = await work();
     if (outcome === null) return;
     closeDialog();

@@ -5,7 +5,7 @@ import { axis, drawing } from "./charts.js";
 import { h } from "./dom.js";
 import { HOUR, MINUTE, count, date, duration, now, number, period } from "./format.js";
 import { buttonRow, closeButton, dateField, field, form, localButton, mainButton } from "./parts.js";
-import { action, closeDialog, draw, openDialog, showToast } from "./screen.js";
+import { action, closeDialog, dismissDialog, draw, openDialog, showToast, watchFront } from "./screen.js";
 import { warningAlert } from "./transfer.js";
 
 const MIN_HOURS = 24;
@@ -43,6 +43,11 @@ function dryRunResult(task) {
   ];
 }
 
+/** Stops a dry run. Errors are ignored, because the dry run has already ended or will end by itself. */
+function stopCounting({ state, task }) {
+  if (state === "running") runCommand("task/cancel", { id: task }).catch(() => {});
+}
+
 function confirmReplay(request, dryRun, goBack) {
   const start = action(async () => {
     // Use exactly the range that was counted, although the current time has advanced since.
@@ -68,10 +73,7 @@ function confirmReplay(request, dryRun, goBack) {
         closeButton("Cancel"),
       ),
     ],
-    onclose() {
-      // Errors are ignored, because the dry run has already ended or will end by itself.
-      if (dryRun.state === "running") runCommand("task/cancel", { id: dryRun.task }).catch(() => {});
-    },
+    onclose: () => stopCounting(dryRun),
   });
 }
 
@@ -91,13 +93,21 @@ export function openReplayDialog(subscription, topicName, topic) {
 
   function timeField(label, end, required) {
     const onchange = (event) => choose({ [end]: Date.parse(event.target.value) || undefined });
-    return dateField(label, { value: localTime(range[end]) ?? "", required, onchange });
+    return dateField(label, { name: end, value: localTime(range[end]) ?? "", required, onchange });
   }
 
-  async function countMessages(values) {
-    options = values;
+  function goBack() {
+    dismissDialog();
+    openDialog(dialog);
+  }
+
+  async function countMessages({ key, rate }) {
+    options = { key, rate };
     const request = { subscription, topic: topicName, from: utc(range.from), to: utc(range.to), ...options };
-    confirmReplay(request, await runCommand("replay/start", { ...request, "dry-run": true }), () => openDialog(dialog));
+    const isCountWanted = watchFront();
+    const dryRun = await runCommand("replay/start", { ...request, "dry-run": true });
+    if (isCountWanted()) confirmReplay(request, dryRun, goBack);
+    else stopCounting(dryRun);
   }
 
   const dialog = {

@@ -22,7 +22,7 @@ import {
   table,
   textField,
 } from "./parts.js";
-import { action, closeDialog, draw, openDialog, showToast } from "./screen.js";
+import { action, closeDialog, closeDialogAndVisit, draw, openDialog, showToast } from "./screen.js";
 
 const MAX_IN_SECTION = 10;
 const OVERDUE_AFTER = 5 * SECOND;
@@ -88,8 +88,7 @@ function openScheduleDialog(schedule) {
 
   async function create(values) {
     const created = await runCommand("schedule/create", { queue, body: "", ...toRequest(values) });
-    closeDialog();
-    location.hash = scheduleRoute(created);
+    closeDialogAndVisit(scheduleRoute(created));
   }
 
   // Only edited fields are sent, which preserves concurrent changes and the fields that this key cannot read.
@@ -230,7 +229,7 @@ function buttons(schedule) {
   }
   async function remove() {
     await send("delete");
-    location.hash = route("schedules");
+    closeDialogAndVisit(route("schedules"));
     return `Deleted ${name}.`;
   }
   return [

@@ -8,6 +8,9 @@
 // If a screen sets needsNoLeader, load() also runs without a leader, and view() also runs before there is data.
 //
 // Screens and dialogs store their own UI state, such as a filter, and run draw() or refresh() when it changes.
+//
+// A reply can arrive after the user has cancelled its dialog and opened another. A dialog is therefore closed or replaced
+// only by the user, or while its own action is in progress. A dialog that a late reply opens waits for its turn.
 import { ApiError } from "./api.js";
 import { connection, isLive, isNodeResponding } from "./connection.js";
 import { byId, fill, h } from "./dom.js";
@@ -16,10 +19,11 @@ import { SECOND, clock, now } from "./format.js";
 const TOAST_DURATION = 8 * SECOND;
 const MAX_UPDATE_DELAY = 5 * SECOND;
 
-// This module adds these fields to both objects: data, loadedAt, loadError, isLoading, isOutdated, isActing and
-// actionError.
+// This module adds these fields to both objects: data, loadedAt, loadError, isLoading, isOutdated, isActing,
+// actionError and successor, which is the dialog that the latest action has opened in its place.
 let screen = null;
 let dialog = null;
+const waitingDialogs = [];
 let screensShown = 0;
 let drawDuration = 0;
 let updateTimer = null;
@@ -78,8 +82,10 @@ function drawDialog() {
     failure && errorAlert(failure),
     !isLive() && errorAlert("The cluster is not responding."),
   );
-  if (!element.open) element.showModal();
-  if (!element.contains(document.activeElement)) element.querySelector("[autofocus]")?.focus();
+  const isNew = !element.open;
+  if (isNew) element.showModal();
+  if (!element.contains(document.activeElement)) element.querySelector("[autofocus]")?.focus({ preventScroll: true });
+  if (isNew) element.scrollTop = 0;
 }
 
 export function draw() {
@@ -115,31 +121,76 @@ export function scheduleUpdate() {
 }
 
 export function showScreen(next) {
-  closeDialog();
+  if (next.isPublic) waitingDialogs.length = 0;
   screen = next;
   screensShown++;
+  dismissDialog();
   refresh();
 }
 
+/** Opens a dialog. It replaces a dialog whose action is in progress, and waits for any other to close. */
 export function openDialog(next) {
-  closeDialog();
-  dialog = next;
-  refresh();
+  if (dialog && !dialog.isActing) {
+    waitingDialogs.push(next);
+    return;
+  }
+  if (dialog) dialog.successor = next;
+  waitingDialogs.unshift(next);
+  dismissDialog();
 }
 
-export function closeDialog() {
+function removeDialog() {
   dialog?.onclose?.();
   dialog = null;
   byId("dialog").close();
   fill("dialog");
 }
 
+/** Closes the open dialog at the user's request, and shows the next one that waits. An action uses closeDialog(). */
+export function dismissDialog() {
+  removeDialog();
+  dialog = waitingDialogs.shift() ?? null;
+  if (dialog) refresh();
+}
+
+/** Closes the dialog whose action is in progress. Does nothing if the user has left that dialog. */
+export function closeDialog() {
+  if (dialog?.isActing) dismissDialog();
+}
+
+/** Works like closeDialog(), and also goes to the screen with this address. */
+export function closeDialogAndVisit(address) {
+  if (!dialog?.isActing) return;
+  // An assignment to location.hash would send the event later, which would then close the next dialog.
+  history.pushState(null, "", address);
+  dispatchEvent(new HashChangeEvent("hashchange"));
+}
+
+/** Returns a function that tells whether the dialog or screen that is now in front is still there. */
+export function watchFront() {
+  const front = dialog ?? screen;
+  return () => front === (dialog ?? screen);
+}
+
 // The browser closes the dialog by itself on Escape. The close event is asynchronous, so the next dialog may already be
 // open when it arrives.
 byId("dialog").onclose = ({ target }) => {
-  if (!target.open) closeDialog();
+  if (!target.open) dismissDialog();
 };
-byId("dialog").oncancel = closeDialog;
+byId("dialog").oncancel = removeDialog;
+
+// The second click of a double click, or a key that is held down, must not reach what the first one has opened.
+let isPressedInFront = () => true;
+function ignoreRepetition(event) {
+  if (event.detail > 1 || (event.repeat && event.key === "Enter")) {
+    if (isPressedInFront()) return;
+    event.preventDefault();
+    event.stopPropagation();
+  } else if (event.type !== "click") {
+    isPressedInFront = watchFront();
+  }
+}
+for (const type of ["mousedown", "click", "keydown"]) addEventListener(type, ignoreRepetition, { capture: true });
 
 export function showToast(text, announcement = "") {
   toastText = text ?? "";
@@ -162,14 +213,13 @@ export function action(work) {
     const panel = dialog ?? screen;
     if (panel.isActing) return showToast("The previous action is still in progress.");
     panel.isActing = true;
-    panel.actionError = null;
+    panel.actionError = panel.successor = null;
     try {
       await work(event);
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
       const warning = error.isRejection ? "" : " The action may still have succeeded. Check before you retry.";
-      // An outdated question has been replaced by a new one, which shows the reason.
-      if (panel === dialog || (dialog && error.outdated)) dialog.actionError = error.message + warning;
+      if ((panel.successor ?? panel) === dialog) dialog.actionError = error.message + warning;
       else showToast(error.message + warning);
     } finally {
       panel.isActing = false;

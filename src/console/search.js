@@ -7,7 +7,7 @@ import { findMessages } from "./find.js";
 import { route } from "./format.js";
 import { fetchRows } from "./pager.js";
 import { field, form } from "./parts.js";
-import { openDialog, showToast } from "./screen.js";
+import { closeDialogAndVisit, openDialog, showToast } from "./screen.js";
 
 const MAX_QUEUES = 7;
 const MANY_QUEUES = 1000;
@@ -89,12 +89,12 @@ async function onKey(event) {
 export function openFindJobDialog(queue) {
   async function open({ job }) {
     try {
-      location.hash = route("message", (await runCommand("job/show", { queue, job })).id, queue);
+      closeDialogAndVisit(route("message", (await runCommand("job/show", { queue, job })).id, queue));
     } catch (error) {
       // The id of a framework's task is not a job id.
       const found = error.status === 404 && (await findMessages(job, queue));
       if (!found || found.messages.length + found.outcomes.length === 0) throw error;
-      location.hash = route("find", job, queue);
+      closeDialogAndVisit(route("find", job, queue));
     }
   }
   const hint = "The id that the publisher chose. The job can be pending or recently finished.";

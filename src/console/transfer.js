@@ -6,7 +6,7 @@ import { h } from "./dom.js";
 import { count, number, sentence } from "./format.js";
 import { button, buttonRow, closeButton, field, form, mainButton, queueLink } from "./parts.js";
 import { countAndAsk } from "./question.js";
-import { action, closeDialog, openDialog, showToast } from "./screen.js";
+import { action, closeDialog, dismissDialog, openDialog, showToast } from "./screen.js";
 
 const TRIAL_COUNT = 10;
 const CODE_MAY_EXPIRE = 629; // FAILURE_MAY_EXPIRE in src/rpc/error.h
@@ -23,21 +23,21 @@ export async function runWithExpiryCheck(command, fields) {
   } catch (error) {
     if (error.code !== CODE_MAY_EXPIRE) throw error;
   }
-  const isAccepted = await new Promise((answer) =>
+  const isAccepted = await new Promise((answer) => {
+    function accept() {
+      answer(true);
+      dismissDialog();
+    }
     openDialog({
       title: "The messages may expire",
       view: () => [
         h("p", "A time to live deletes the messages that no consumer takes in time. Nothing has been changed yet."),
-        buttonRow(
-          closeButton("Cancel", { autofocus: true }),
-          button("Continue anyway", () => answer(true), { class: "danger" }),
-        ),
+        buttonRow(closeButton("Cancel", { autofocus: true }), button("Continue anyway", accept, { class: "danger" })),
       ],
       onclose: () => answer(false),
-    }),
-  );
+    });
+  });
   if (!isAccepted) throw new ApiError(409, "Nothing was changed.");
-  closeDialog();
   return runCommand(command, { ...fields, yes: true });
 }
 
@@ -113,7 +113,7 @@ export function openMoveDialog(queue, { match, holder }) {
     view: () =>
       form(
         "Count the messages",
-        ({ to }) => countAndAsk("msg/move", { queue, to: to.trim(), filter: match && matchFilter(match) }, confirmMove),
+        ({ to }) => countAndAsk("msg/move", { queue, to, filter: match && matchFilter(match) }, confirmMove),
         h("p", "This moves the waiting, retrying and delayed messages", match && ` that contain "${match}"`, "."),
         holder && h("p", "To move the dead letters, go to ", queueLink(holder), "."),
         field("Destination queue", { name: "to", list: "destinations", required: true, autofocus: true }),
