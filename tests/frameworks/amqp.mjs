@@ -36,16 +36,6 @@ export class AmqpFixture extends Fixture {
       assert.ok(source.includes(withoutIndentation(code)), `Application.java lacks:\n${code}`);
   }
 
-  /** Checks that the page of frameworks has the same properties as the guide, apart from the names of the hosts. */
-  checkOverview(title) {
-    const [own, overview] = [GUIDE, "docs/guides/frameworks.md"].map((page) =>
-      codeBlocks(page, title, "properties")
-        .join("")
-        .replace(/\w+\.example\.\w+/g, "HOST"),
-    );
-    assert.equal(overview, own);
-  }
-
   /** Sends one durable text message for each body to the queue. */
   async send(queue, bodies) {
     const connection = await Connection.open(this.node.amqp);

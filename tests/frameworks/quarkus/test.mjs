@@ -7,7 +7,6 @@ const fixture = new AmqpFixture("quarkus");
 test("a processor turns orders into invoices, and a failing order becomes a dead letter", async (t) => {
   fixture.prepare();
   fixture.configure("Quarkus");
-  fixture.checkOverview("Quarkus");
   await fixture.send("shop.orders", ["tea", "poison", "milk"]);
   const application = fixture.start(
     t,

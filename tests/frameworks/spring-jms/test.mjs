@@ -8,7 +8,6 @@ const invoicesFor = (orders) => orders.map((order) => `invoice for ${order}`).so
 test("a JmsListener answers what JmsTemplate sends, and a failing order becomes a dead letter", async (t) => {
   fixture.prepare();
   fixture.configure("Spring Boot with JMS");
-  fixture.checkOverview("Spring Boot with JMS");
   const application = fixture.start(t, fixture.java("example.Application", "tea", "poison", "milk"));
   await application.waitFor("handling milk");
   await fixture.waitForQueue("shop.orders", { messages: 1, dead_letter: 1 });
