@@ -1,4 +1,4 @@
-// Follows the section "Monitors and autoscalers" of docs/guides/moving-from-rabbitmq.md.
+// Follows the section "Monitor the cluster" of docs/guides/rabbitmq-tools.md.
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { get } from "node:http";
