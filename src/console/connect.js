@@ -4,7 +4,7 @@ import { h } from "./dom.js";
 import { splitHost } from "./format.js";
 import { buttonRow, closeButton, codeBlock, localButton } from "./parts.js";
 import { draw, openDialog } from "./screen.js";
-import { CLIENT_NAMES, snippet } from "./snippets.js";
+import { CLIENT_NAMES, installCommands, snippet } from "./snippets.js";
 
 let chosen = CLIENT_NAMES[0];
 
@@ -37,6 +37,7 @@ export function connectionCode(name, kind, addresses, originalName) {
   const [vhost, localName] = splitHost(name);
   const target = {
     name,
+    kind,
     vhost,
     localName,
     originalName: originalName ?? localName,
@@ -44,16 +45,16 @@ export function connectionCode(name, kind, addresses, originalName) {
     publishes: ["queue", "topic"].includes(kind),
     consumes: kind !== "topic",
   };
-  const { missing, needs, install, setup, code, urlCount, otherUrls } = snippet(chosen, target);
+  const { missing, run, setup, code, urlCount, otherUrls } = snippet(chosen, target);
   const namesOneNode = urlCount === 1 && addresses.members > 1 && !addresses.client_host;
   return [
     h("div.tabs", { role: "group", "aria-label": "Client" }, CLIENT_NAMES.map(tab)),
     missing
       ? h("p.empty", "This node has no listener for this client. Set ", h("code", missing), " in holdfast.conf.")
       : [
-          install && codeBlock("Installation", "Install the library in your project's directory.", install),
+          codeBlock("Installation", "Install the library in a new directory.", installCommands(chosen)),
           codeBlock("Setup", "Create an access key, then insert its secret and the path of the cluster's CA.", setup),
-          codeBlock("Program", `Run this program, which needs ${needs}.`, code),
+          codeBlock("Program", [`Save this program as ${run.split(" ").at(-1)}, and run `, h("code", run), "."], code),
           namesOneNode && singleNodeNote(otherUrls),
         ],
   ];

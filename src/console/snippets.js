@@ -1,6 +1,6 @@
 // The connection code for a queue, subscription or topic. tests/console runs these programs.
 //
-// A target is { name, vhost, localName, originalName, addresses, publishes, consumes }. addresses maps the configuration
+// A target is { name, kind, vhost, localName, originalName, addresses, publishes, consumes }. addresses maps the configuration
 // key of each listener to a list of HOST:PORT. localName is the stored name without its virtual host. Only originalName,
 // by which AMQP 0-9-1 clients know the target, can have characters that need escaping.
 
@@ -10,16 +10,29 @@ const lines = (...parts) =>
     .filter((part) => part !== false)
     .join("\n");
 
-function keyCommand({ name, publishes, consumes }) {
-  const permissions = [publishes && "publish", consumes && "consume"].filter(Boolean).join(",");
-  return `holdfastctl key create my-app --allow '${name}:${permissions}'`;
+const KEY_STEM_MAX = 40;
+const keyIds = new Map();
+
+/** Returns the id for a new access key. Its random end keeps the keys of other programs and people apart. */
+function keyIdFor(client, { kind, name, localName }) {
+  const [random] = crypto.randomUUID().split("-");
+  const program = `${client} ${kind} ${name}`;
+  if (!keyIds.has(program))
+    keyIds.set(program, `app-${localName.slice(0, KEY_STEM_MAX).replaceAll(".", "-")}-${random}`);
+  return keyIds.get(program);
+}
+
+function keyCommand({ keyId, kind, name, publishes, consumes }) {
+  const needed = [publishes && "publish", consumes && "consume", kind === "dlq" && "manage"];
+  const permissions = needed.filter(Boolean).join(",");
+  return `holdfastctl key create ${keyId} --allow '${name}:${permissions}'`;
 }
 
 const environment = (target, url) =>
   lines(
     keyCommand(target),
     `export HOLDFAST_URL=${url}`,
-    "export HOLDFAST_ACCESS_KEY=my-app:SECRET",
+    `export HOLDFAST_ACCESS_KEY=${target.keyId}:SECRET`,
     "export HOLDFAST_CA=ca.pem",
   );
 
@@ -68,27 +81,36 @@ function javascript(target) {
 }
 
 // The endpoint is explicit, because older versions of boto3 ignore AWS_ENDPOINT_URL_SQS and would connect to AWS.
-const sqs = ({ name, publishes, consumes }, url) =>
-  lines(
+function sqs({ name, publishes, consumes }, url) {
+  const needsIds = publishes && name.endsWith(".fifo");
+  const ids = needsIds ? ', MessageGroupId="my-group", MessageDeduplicationId=str(uuid.uuid4())' : "";
+  const service = consumes ? "sqs" : "sns";
+  return lines(
+    needsIds && "import uuid",
     "import boto3",
     "",
-    `sqs = boto3.client("sqs", endpoint_url="${url}", region_name="us-east-1")`,
-    // GetQueueUrl does not find topics, but SendMessage accepts the URL of a topic.
-    consumes ? `url = sqs.get_queue_url(QueueName="${name}")["QueueUrl"]` : `url = "${url}/000000000000/${name}"`,
-    publishes && `sqs.send_message(QueueUrl=url, MessageBody='{"hello": "world"}')`,
-    consumes && [
-      "",
-      "while True:",
-      '    for message in sqs.receive_message(QueueUrl=url, WaitTimeSeconds=20).get("Messages", []):',
-      '        print(message["Body"])',
-      '        sqs.delete_message(QueueUrl=url, ReceiptHandle=message["ReceiptHandle"])',
-    ],
+    `${service} = boto3.client("${service}", endpoint_url="${url}", region_name="us-east-1")`,
+    consumes
+      ? [
+          `url = sqs.get_queue_url(QueueName="${name}")["QueueUrl"]`,
+          publishes && `sqs.send_message(QueueUrl=url, MessageBody='{"hello": "world"}'${ids})`,
+          "",
+          "while True:",
+          '    for message in sqs.receive_message(QueueUrl=url, WaitTimeSeconds=20).get("Messages", []):',
+          '        print(message["Body"])',
+          '        sqs.delete_message(QueueUrl=url, ReceiptHandle=message["ReceiptHandle"])',
+        ]
+      : [
+          `arn = "arn:aws:sns:us-east-1:000000000000:${name}"`,
+          `sns.publish(TopicArn=arn, Message='{"hello": "world"}'${ids})`,
+        ],
   );
+}
 
 const sqsEnvironment = (target, url) =>
   lines(
     keyCommand(target),
-    "export AWS_ACCESS_KEY_ID=my-app AWS_SECRET_ACCESS_KEY=SECRET",
+    `export AWS_ACCESS_KEY_ID=${target.keyId} AWS_SECRET_ACCESS_KEY=SECRET`,
     url.startsWith("https") && "export AWS_CA_BUNDLE=ca.pem",
   );
 
@@ -148,12 +170,12 @@ const amqp091 = ({ originalName, publishes, consumes }) =>
 const amqp091Environment = (target, url) =>
   lines(
     keyCommand(target),
-    `export AMQP_URL=${url.replace("//", "//my-app:SECRET@")}${target.vhost === "/" ? "" : `/${target.vhost}`}`,
+    `export AMQP_URL=${url.replace("//", `//${target.keyId}:SECRET@`)}${target.vhost === "/" ? "" : `/${target.vhost}`}`,
     "export NODE_EXTRA_CA_CERTS=ca.pem",
   );
 
 const amqpEnvironment = (target) =>
-  lines(keyCommand(target), "export HOLDFAST_ACCESS_KEY=my-app:SECRET", "export HOLDFAST_CA=ca.pem");
+  lines(keyCommand(target), `export HOLDFAST_ACCESS_KEY=${target.keyId}:SECRET`, "export HOLDFAST_CA=ca.pem");
 
 // deploy/packaging/sync-project replaces this definition when the project is published.
 // if unpublished: install
@@ -164,6 +186,11 @@ const INSTALL = {
 };
 // end
 
+const ACTIVATE = ". venv/bin/activate";
+const withPip = (name) => lines(`python3 -m venv venv && venv/bin/pip install ${name}`, ACTIVATE);
+const AS_MODULE = "npm pkg set type=module";
+const [IN_PYTHON, IN_NODE] = ["python3 app.py", "node app.js"];
+
 const WEBSOCKET = { "websocket-listen": "wss" };
 
 /**
@@ -172,35 +199,41 @@ const WEBSOCKET = { "websocket-listen": "wss" };
  */
 const CLIENTS = {
   Python: {
-    needs: "the holdfast-client package",
-    install: lines(INSTALL.python, ". venv/bin/activate"),
+    run: IN_PYTHON,
+    install: lines(INSTALL.python, ACTIVATE),
     listeners: WEBSOCKET,
     takesList: true,
     setup: environment,
     code: python,
   },
   JavaScript: {
-    needs: "the holdfast-mq package",
-    install: INSTALL.javascript,
+    run: IN_NODE,
+    install: lines(INSTALL.javascript, AS_MODULE),
     listeners: WEBSOCKET,
     takesList: true,
     setup: environment,
     code: javascript,
   },
   SQS: {
-    needs: "boto3",
+    run: IN_PYTHON,
+    install: withPip("boto3"),
     listeners: { "sqs-tls-listen": "https", "sqs-listen": "http" },
     setup: sqsEnvironment,
     code: sqs,
   },
   "AMQP 0-9-1": {
-    needs: "amqplib for Node.js",
+    run: IN_NODE,
+    install: lines("npm init -y && npm install amqplib", AS_MODULE),
     listeners: { "amqp-tls-listen": "amqps" },
     setup: amqp091Environment,
     code: amqp091,
   },
   "AMQP 1.0": {
-    needs: "Qpid Proton for Python",
+    run: IN_PYTHON,
+    install: lines(
+      "# Qpid Proton is compiled. On Debian, it needs gcc, pkg-config, python3-dev, libssl-dev and libsasl2-modules.",
+      withPip("python-qpid-proton"),
+    ),
     listeners: { "amqp-tls-listen": "amqps", "amqp-listen": "amqps" },
     setup: amqpEnvironment,
     code: amqp,
@@ -209,21 +242,24 @@ const CLIENTS = {
 
 export const CLIENT_NAMES = Object.keys(CLIENTS);
 
+/** Returns the shell commands that install a client's library in a new directory. */
+export const installCommands = (client) => CLIENTS[client].install;
+
 /**
- * Returns { needs, install, setup, code, urlCount, otherUrls } for one client. install and setup are shell commands, and
- * only Holdfast's own libraries have install. urlCount is the number of URLs that the client gets, and otherUrls has the
+ * Returns { setup, code, run, urlCount, otherUrls } for one client. setup and run are shell commands, and run ends with
+ * the name of the program's file. urlCount is the number of URLs that the client gets, and otherUrls has the
  * remaining ones. If the node has no listener for the client, returns { missing } with the configuration key that would
  * enable it.
  */
-export function snippet(client, target) {
-  const { needs, install, listeners, takesList, setup, code } = CLIENTS[client];
+export function snippet(client, shown) {
+  const target = { ...shown, keyId: keyIdFor(client, shown) };
+  const { run, listeners, takesList, setup, code } = CLIENTS[client];
   const key = Object.keys(listeners).find((candidate) => target.addresses[candidate]?.length);
   if (!key) return { missing: Object.keys(listeners)[0] };
   const urls = target.addresses[key].map((address) => `${listeners[key]}://${address}`);
   const [url, ...otherUrls] = takesList ? [urls.join()] : urls;
   return {
-    needs,
-    install,
+    run,
     setup: setup(target, url),
     code: code(target, url),
     urlCount: urls.length - otherUrls.length,

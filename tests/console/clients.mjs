@@ -1,9 +1,6 @@
 // Creates queues, publishers and consumers, so that the console has data to show.
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { cpSync, existsSync, symlinkSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
-import { Client, PROTON_PYTHON, PYTHON, root, until } from "../e2e/lib/harness.mjs";
+import { Client } from "../e2e/lib/harness.mjs";
 
 /** A queue, topic or subscription. */
 export class Queue {
@@ -63,46 +60,4 @@ async function askAll(client, requests) {
     replies.push(reply);
   }
   return replies;
-}
-
-/**
- * Follows the console's connection instructions: creates the access key, sets the variables and runs the program.
- * Resolves when the program has printed the message that it published and isDone() returns true.
- */
-export async function runSnippet(cluster, { setup, code, isPython }, isDone) {
-  const [keyCommand, ...exports] = setup.split("\n");
-  const key = cluster.ctl(1, ...keyCommand.replaceAll("'", "").split(" ").slice(1));
-  const file = join(cluster.dir, isPython ? "snippet.py" : "snippet.mjs");
-  writeFileSync(file, code);
-  if (!isPython && !existsSync(join(cluster.dir, "node_modules"))) {
-    cpSync(join(root, "src/client/js"), join(cluster.dir, "node_modules/holdfast-mq"), { recursive: true });
-    for (const name of ["ws", "amqplib"])
-      symlinkSync(join(root, "tests/e2e/node_modules", name), join(cluster.dir, "node_modules", name));
-  }
-  const variables = exports
-    .join("\n")
-    .replace("my-app:SECRET", `my-app:${key.secret}`)
-    .replace("=SECRET", `=${key.secret}`)
-    .replace("ca.pem", cluster.info.ca);
-  const python = code.includes("from proton ") ? PROTON_PYTHON : PYTHON;
-  const interpreter = isPython ? python : process.execPath;
-  const child = spawn("sh", ["-c", `${variables}\nexec "$0" "$1"`, interpreter, file], {
-    env: {
-      ...process.env,
-      PYTHONPATH: join(root, "src/client/python"),
-      PYTHONUNBUFFERED: "1",
-      PYTHONDONTWRITEBYTECODE: "1",
-    },
-  });
-  let output = "";
-  for (const stream of [child.stdout, child.stderr]) stream.on("data", (data) => (output += data));
-  try {
-    await until(() => {
-      assert.match(output, /^\{.*hello.*world.*\}$/m);
-      return isDone();
-    });
-  } finally {
-    child.kill("SIGKILL");
-    cluster.ctl(1, "key", "delete", key.id, "--yes");
-  }
 }

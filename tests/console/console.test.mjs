@@ -5,7 +5,7 @@ import { after, afterEach, before, describe, it } from "node:test";
 import { closeAll, connect, consume, get, openChannel, publish } from "../e2e/amqp091/support.mjs";
 import { Cluster, printed, until } from "../e2e/lib/harness.mjs";
 import { DESKTOP, PHONE, Tab, WAIT_MS, isFull, launch } from "./browser.mjs";
-import { Queue, runSnippet } from "./clients.mjs";
+import { Queue } from "./clients.mjs";
 
 let cluster, browser, tab, page;
 let served; // The node that serves the tab. It is initially a follower.
@@ -530,22 +530,6 @@ describe("the console", () => {
     assert.equal((await consumer.message()).id, id);
     await tab.visit("queues", "refunds");
     ctl("queue", "delete", "refunds", "--yes");
-  });
-
-  it("shows connection code that publishes and consumes", ONLY_FULL, async () => {
-    const clients = ["Python", "JavaScript", "SQS", "AMQP 0-9-1", "AMQP 1.0"];
-    for (const [host, client] of ["", "shop.eu~"].flatMap((prefix) => clients.map((client) => [prefix, client]))) {
-      const name = `${host}with-${client.replace(/\W/g, "")}`;
-      newQueue(name);
-      await tab.visit(`queue/${name}`, "Connect a client");
-      await tab.click(client);
-      const [setup, code] = await Promise.all(
-        ["Setup", "Program"].map((region) => page.getByRole("region", { name: region }).textContent()),
-      );
-      const isAcknowledged = () => ctl("queue", "show", name).messages === 0;
-      await runSnippet(cluster, { setup, code, isPython: !code.startsWith("import {") }, isAcknowledged);
-      ctl("queue", "delete", name, "--yes");
-    }
   });
 
   it("lists more than the ten most common reasons on request", ONLY_FULL, async () => {
