@@ -2,6 +2,7 @@
 import { ApiError, runCommand, parseRules, self } from "./api.js";
 import { storeKey } from "./credentials.js";
 import { h } from "./dom.js";
+import { NOT_EDITED, editFinder } from "./edits.js";
 import { DAY, MINUTE, ago, now, date } from "./format.js";
 import { pager } from "./pager.js";
 import {
@@ -19,8 +20,9 @@ import {
   mark,
   table,
 } from "./parts.js";
+import { plainQuantity } from "./quantity.js";
 import { openQuotaDialog, usageCell } from "./quotas.js";
-import { action, closeDialog, openDialog } from "./screen.js";
+import { action, closeDialog, openDialog, showToast } from "./screen.js";
 
 const EXPIRY_WARNING = 14 * DAY;
 const USE_RESOLUTION = 10 * MINUTE;
@@ -62,12 +64,16 @@ const expiryField = (attributes) =>
     "A duration such as 90d, a UTC date (YYYY-MM-DD), or never.",
   );
 
-function openExpiryDialog({ id, expires_ms: time }) {
-  async function save({ expires }) {
-    await runCommand("key/set", { name: id, expires });
+function openExpiryDialog({ id, expires_ms }) {
+  const valuesOf = ({ expires_ms: time }) => ({ expires: time ? new Date(time).toISOString() : "never" });
+  const { expires: value } = valuesOf({ expires_ms });
+  const findEdits = editFinder({ expires: value }, async () => valuesOf(await runCommand("key/show", { name: id })));
+  async function save({ expires: typed = "" }, element) {
+    const { expires } = await findEdits({ expires: typed }, element);
+    if (expires !== undefined) await runCommand("key/set", { name: id, expires: plainQuantity(expires) });
     closeDialog();
+    showToast(expires === undefined ? NOT_EDITED : `Changed the expiry of ${id}.`);
   }
-  const value = time ? new Date(time).toISOString() : "never";
   openDialog({ title: `Expiry of ${id}`, view: () => form("Save", save, expiryField({ value, autofocus: true })) });
 }
 
@@ -84,7 +90,8 @@ function times({ created_ms: created, last_used_ms: used }) {
 }
 
 function openNewKeyDialog() {
-  async function create({ name, patterns, expires, force, ...checked }) {
+  async function create({ name, patterns = "", expires: typed = "", force, ...checked }) {
+    const expires = plainQuantity(typed);
     const permissions = Object.keys(checked).join(",");
     if (!permissions) throw new ApiError(400, "Select at least one permission.");
     const rules = patterns
@@ -112,7 +119,7 @@ function openNewKeyDialog() {
         ),
         h("fieldset", h("legend", "Permissions"), Object.entries(PERMISSIONS).map(checkbox)),
         expiryField({ value: "never" }),
-        checkField("Resume what a deleted key with this id has set up (--force)", { name: "force" }),
+        checkField("Resume what a deleted key with this id has set up", { name: "force" }),
       ),
   });
 }
@@ -121,7 +128,8 @@ function openRotateDialog(name) {
   // The signed-in key needs a grace period in which both secrets are valid. Otherwise the user could be signed out
   // before the new secret is displayed.
   const isOwn = name === self.id && !self.person;
-  async function rotate({ keep }) {
+  async function rotate(values) {
+    const keep = plainQuantity(values.keep ?? "");
     const key = await runCommand("key/rotate", { name, keep: keep === "0" && !isOwn ? undefined : keep });
     showSecret(key);
     if (isOwn) storeKey(name, key.secret);

@@ -12,6 +12,7 @@ console_files = \
 	src/console/credentials.js \
 	src/console/dead-letters.js \
 	src/console/dom.js \
+	src/console/edits.js \
 	src/console/exchanges.js \
 	src/console/find.js \
 	src/console/format.js \
@@ -29,6 +30,7 @@ console_files = \
 	src/console/parts.js \
 	src/console/policies.js \
 	src/console/problems.js \
+	src/console/quantity.js \
 	src/console/question.js \
 	src/console/queue.js \
 	src/console/queues.js \

@@ -1,6 +1,7 @@
-// The filter by virtual host, which the lists of queues, topics and policies share.
+// The filter by virtual host, which the lists of queues, topics and policies share, and the host of a typed name.
 import { connection } from "./connection.js";
 import { h } from "./dom.js";
+import { splitHost } from "./format.js";
 import { refresh } from "./screen.js";
 
 let chosen = "";
@@ -10,6 +11,12 @@ export const chosenHost = () => chosen || undefined;
 
 /** Returns true if anything is outside the default host. Otherwise the console does not mention hosts. */
 export const hasHosts = () => chosen !== "" || connection.overview?.vhosts?.length > 0;
+
+/**
+ * Returns the field `vhost` for a command in which the user has typed a name on the screen of the queue or topic `own`.
+ * The name belongs to the same virtual host, unless it has the form HOST~NAME.
+ */
+export const hostOfTyped = (typed, own) => (/^[\w./-]+~/.test(typed) ? undefined : splitHost(own)[0]);
 
 /** Returns the menu of hosts. `onchange` runs after a new choice. */
 export function hostFilter(onchange = refresh) {

@@ -2,7 +2,8 @@
 import { ApiError, sendAdminRequest, runCommand, may } from "./api.js";
 import { SEE_CONSUMER_LOG, describeReason, reasonText } from "./dead-letters.js";
 import { h } from "./dom.js";
-import { clock, count, date, duration, route, size } from "./format.js";
+import { editFinder } from "./edits.js";
+import { clock, count, date, duration, exactDate, route, size } from "./format.js";
 import { formatJson } from "./json.js";
 import { PROMOTE_VERBS, lastListed } from "./messages.js";
 import { outcomeDetails, outcomeLabel } from "./outcomes.js";
@@ -159,6 +160,7 @@ function attributes(message) {
         ["Due", message.state === "delayed" ? date(message.ready_ms) : null],
         ["Task or type", message.name],
         ["Job id", message.job],
+        ["Publisher's id", message.outcome ? null : message.publisher_id],
         ["Key", message.key],
         ["Exchange", message.exchange === "" ? "(default)" : message.exchange],
         ["Routing key", message.routing_key],
@@ -217,10 +219,16 @@ async function changeJob(verb, { id, queue, job }, fields) {
   return runCommand(`job/${verb}`, { queue, job, ...fields });
 }
 
-function jobButtons(message) {
-  const { queue, job, state } = message;
-  if (!job || !["waiting", "delayed", "retrying"].includes(state) || !may(queue, "publish", "manage")) return null;
-  async function reschedule({ at }) {
+function openRescheduleDialog(message) {
+  const { id, queue, job } = message;
+  const valuesOf = (found) => ({ at: found?.ready_ms && exactDate(found.ready_ms) });
+  const findEdits = editFinder(valuesOf(message), async () => {
+    const found = await findMessage(id, queue);
+    const hasBecomeDue = found && !found.ready_ms && message.ready_ms <= found.at_ms;
+    return valuesOf(found && !hasBecomeDue ? found : message);
+  });
+  async function reschedule({ at }, element) {
+    await findEdits({ at }, element);
     const { ready_ms } = await changeJob("reschedule", message, { at: new Date(at).toISOString() });
     closeDialog();
     showToast(`${job} is due on ${date(ready_ms)}.`);
@@ -231,7 +239,12 @@ function jobButtons(message) {
       { name: "at", required: true, autofocus: true },
       "In your local time. A past time means now.",
     );
-  const dialog = { title: `Reschedule the job ${job}`, view: () => form("Reschedule", reschedule, time()) };
+  openDialog({ title: `Reschedule the job ${job}`, view: () => form("Reschedule", reschedule, time()) });
+}
+
+function jobButtons(message) {
+  const { queue, job, state } = message;
+  if (!job || !["waiting", "delayed", "retrying"].includes(state) || !may(queue, "publish", "manage")) return null;
   const confirmation = {
     title: `Cancel the job ${job}?`,
     text: "Its message is deleted, unless it is already in flight. This cannot be undone.",
@@ -243,7 +256,7 @@ function jobButtons(message) {
     },
   };
   return [
-    button("Reschedule", () => openDialog({ ...dialog })),
+    button("Reschedule", () => openRescheduleDialog(message)),
     button("Cancel the job", () => confirmAction(confirmation)),
   ];
 }

@@ -1,8 +1,10 @@
 // The dialog that shows an access key's usage and changes its quotas.
 import { runCommand } from "./api.js";
 import { h } from "./dom.js";
+import { NOT_EDITED, editFinder } from "./edits.js";
 import { capitalize, count, number, size } from "./format.js";
 import { field, form } from "./parts.js";
+import { plainQuantity } from "./quantity.js";
 import { closeDialog, openDialog, showToast } from "./screen.js";
 
 /** Returns the cell that summarizes a key's usage and quotas in the list of keys. */
@@ -15,22 +17,30 @@ export const usageCell = ({ queues, stored_bytes: stored, limits = "", exceeded 
   exceeded && h("div.warn", `Rejected by ${exceeded}`),
 ];
 
+const mapValues = (object, convert) =>
+  Object.fromEntries(Object.entries(object).map(([name, value]) => [name, convert(value, name)]));
+const quotaText = ({ limit, explicit }) => (explicit ? String(limit) : "");
+
 function quotaField([name, { limit, explicit, usage, rejected, help }]) {
   const used = usage === undefined ? "unknown" : name.includes("bytes") ? size(usage) : number(usage);
   return field(
     name,
-    { name, value: explicit ? String(limit) : "", placeholder: String(explicit ? "auto" : limit) },
+    { name, value: quotaText({ limit, explicit }), placeholder: String(explicit ? "auto" : limit) },
     `${capitalize(help)}. Usage: ${used}.${rejected > 0 ? ` Rejected ${count(rejected, "time")}.` : ""}`,
   );
 }
 
 export async function openQuotaDialog(name) {
   const { quotas, node } = await runCommand("key/show", { name });
-  async function save(values) {
-    const settings = Object.fromEntries(Object.keys(quotas).map((quota) => [quota, values[quota]?.trim() || "auto"]));
-    await runCommand("key/set", { name, settings });
+  const read = async () => mapValues((await runCommand("key/show", { name })).quotas, quotaText);
+  const findEdits = editFinder(mapValues(quotas, quotaText), read);
+  async function save(values, element) {
+    const all = mapValues(quotas, (_, quota) => values[quota] ?? "");
+    const settings = mapValues(await findEdits(all, element), (text) => plainQuantity(text) || "auto");
+    const edited = Object.keys(settings);
+    if (edited.length > 0) await runCommand("key/set", { name, settings });
     closeDialog();
-    showToast(`Changed the quotas of ${name}.`);
+    showToast(edited.length > 0 ? `Changed the quotas of ${name}: ${edited.join(", ")}.` : NOT_EDITED);
   }
   openDialog({
     title: `Quotas of ${name}`,

@@ -3,6 +3,7 @@
 import { runCommand, may, mayAdministerCluster, maySomewhere, self } from "./api.js";
 import { attributesField, formatAttributes, parseAttributes } from "./attributes.js";
 import { h } from "./dom.js";
+import { NOT_EDITED, editFinder } from "./edits.js";
 import { SECOND, ago, duration, exactDate, now, number, route, splitName, targetParts, topicName } from "./format.js";
 import { fetchRows, pager } from "./pager.js";
 import {
@@ -22,6 +23,7 @@ import {
   table,
   textField,
 } from "./parts.js";
+import { plainQuantity } from "./quantity.js";
 import { action, closeDialog, closeDialogAndVisit, draw, openDialog, showToast } from "./screen.js";
 
 const MAX_IN_SECTION = 10;
@@ -63,8 +65,17 @@ const formValues = ({ cron, time_zone, every_secs, body, attributes, key, kind, 
   overlap,
 });
 
-const toRequest = ({ attributeLines, ...values }) =>
-  attributeLines === undefined ? values : { ...values, attributes: parseAttributes(attributeLines) };
+const toRequest = ({ attributeLines, every, ...values }) => ({
+  ...values,
+  every: every && plainQuantity(every),
+  attributes: attributeLines === undefined ? undefined : parseAttributes(attributeLines),
+});
+
+/** Returns the fields that an edit of one field replaces. An interval and a cron expression replace each other. */
+function replacedBy(option, current) {
+  const timing = ["every", "cron", "time-zone"];
+  return timing.includes(option) && Boolean(current.every) !== (option === "every") ? timing : [option];
+}
 
 function timingFields(repeat, old) {
   const input = (name, fallback) => ({ name, value: old[name] ?? fallback, required: true });
@@ -92,12 +103,15 @@ function openScheduleDialog(schedule) {
   }
 
   // Only edited fields are sent, which preserves concurrent changes and the fields that this key cannot read.
-  async function save(values) {
+  const read = async () => formValues(await runCommand("schedule/show", { queue, name }));
+  const findEdits = editFinder(old, read, replacedBy);
+  async function save(values, element) {
     const all = { body: "", attributeLines: "", key: "", kind: "", subject: "", overlap: "allow", ...values };
-    const edited = Object.entries(all).filter(([option, value]) => value !== old[option]);
-    if (edited.length > 0) await runCommand("schedule/set", { queue, name, ...toRequest(Object.fromEntries(edited)) });
+    const edited = await findEdits(all, element);
+    const isEdited = Object.keys(edited).length > 0;
+    if (isEdited) await runCommand("schedule/set", { queue, name, ...toRequest(edited) });
     closeDialog();
-    showToast(edited.length > 0 ? `Saved ${name}.` : "Nothing was changed.");
+    showToast(isEdited ? `Saved ${name}.` : NOT_EDITED);
   }
 
   function onchange({ target }) {

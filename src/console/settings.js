@@ -2,6 +2,8 @@
 // others, those for protocols that the queue does not use are omitted, unless the user asks for them too.
 import { runCommand } from "./api.js";
 import { h } from "./dom.js";
+import { NOT_EDITED, editFinder } from "./edits.js";
+import { hostOfTyped } from "./hosts.js";
 import {
   button,
   buttonRow,
@@ -13,6 +15,7 @@ import {
   section,
   selectField,
 } from "./parts.js";
+import { plainQuantity } from "./quantity.js";
 import { closeDialog, draw, openDialog, showToast } from "./screen.js";
 
 /** Recognises the sentences of an explanation that concern a protocol. "AMQP" alone stands for both versions. */
@@ -55,12 +58,28 @@ function valueField({ text, range, words, max_is_unlimited }) {
 
 export function openSettingDialog(queue, setting) {
   const { name } = setting;
-  async function save({ value = "" }) {
-    const request = { name: queue, settings: { [name]: value } };
+  let current = setting;
+  const findEdits = editFinder({ [name]: setting.text }, async () => {
+    current = (await runCommand("queue/inspect", { name: queue })).settings.find((other) => other.name === name);
+    return { [name]: current.text };
+  });
+  async function save({ value: typed = "" }) {
+    const isEdited = async () => name in (await findEdits({ [name]: typed }));
+    if (!(await isEdited())) {
+      closeDialog();
+      return showToast(NOT_EDITED);
+    }
+    const namesQueue = name === "dead-letter-queue";
+    const value = namesQueue ? typed : plainQuantity(typed);
+    const request = {
+      name: queue,
+      settings: { [name]: value },
+      vhost: namesQueue ? hostOfTyped(value, queue) : undefined,
+    };
     /** Saves the value, and returns the text of the toast. A note needs a dialog instead, which stays until it is read. */
     async function work() {
       const { note } = await runCommand("queue/set", request);
-      const outcome = `${name} is now ${value || "none"}. It was ${shown(setting)}.`;
+      const outcome = `${name} is now ${value || "none"}. It was ${shown(current)}.`;
       if (!note) return outcome;
       openDialog({
         title: `Changed ${name} of ${queue}`,
@@ -75,7 +94,8 @@ export function openSettingDialog(queue, setting) {
     const { warning } = await runCommand("queue/set", { ...request, "dry-run": true });
     if (warning) {
       const title = `Set ${name} of ${queue} to ${value}?`;
-      confirmAction({ title, text: `Warning: ${warning}.`, verb: "Change the setting", work });
+      const recheck = async () => ((await isEdited()) ? work() : NOT_EDITED);
+      confirmAction({ title, text: `Warning: ${warning}.`, verb: "Change the setting", work: recheck });
       return;
     }
     const outcome = await work();

@@ -1,12 +1,14 @@
 // The parts that show and change subscriptions. The topic screen and the queue screen share them.
-import { runCommand, may, maySee } from "./api.js";
+import { ApiError, runCommand, may, maySee } from "./api.js";
 import { h } from "./dom.js";
 import { capitalize, count, number, route, topicName } from "./format.js";
+import { hostOfTyped } from "./hosts.js";
 import {
   amount,
   button,
   confirmAction,
   field,
+  fieldLabel,
   form,
   hostNote,
   section,
@@ -59,13 +61,23 @@ export const withoutUnusedScope = (values) => (values.policy ? values : { ...val
 
 /** Opens the dialog that binds a queue to a topic. `given` has either the queue's `name` or the `topic`. */
 export function openBindDialog(given) {
-  async function bind(values) {
-    const request = { ...given, ...withoutUnusedScope(values) };
-    const { created } = await runCommand("subscription/bind", request);
-    closeDialog();
-    showToast(`${request.name} ${created ? "is now" : "was already"} bound to the topic ${request.topic}.`);
-  }
   const [label, name] = given.topic ? ["Queue", "name"] : ["Topic", "topic"];
+  async function bind(values, element) {
+    const vhost = hostOfTyped(values[name], given.topic ?? given.name);
+    const request = { ...given, ...withoutUnusedScope(values), vhost };
+    const { created, differences } = await runCommand("subscription/bind", request);
+    const bound = `${request.name} ${created ? "is now" : "was already"} bound to the topic ${request.topic}`;
+    const kept = Object.entries(differences).map(
+      ([option, value]) => `${fieldLabel(element, option)} remains ${value ? `'${value}'` : "empty"}`,
+    );
+    if (kept.length > 0)
+      throw new ApiError(
+        409,
+        `Nothing was changed, because ${bound}: ${kept.join(", and ")}. To change that, run 'holdfastctl subscription set'.`,
+      );
+    closeDialog();
+    showToast(created ? `${bound}.` : `${bound}, and keeps its filter.`);
+  }
   openDialog({
     title: given.topic ? `Bind a queue to ${given.topic}` : `Bind ${given.name} to a topic`,
     view: () => form("Bind", bind, field(label, { name, required: true, autofocus: true }), subscriptionFields()),

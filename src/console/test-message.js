@@ -4,7 +4,17 @@ import { attributesField, parseAttributes } from "./attributes.js";
 import { h } from "./dom.js";
 import { now, route, topicName } from "./format.js";
 import { followMessage, messageHistory, describeState } from "./message.js";
-import { buttonRow, checkField, closeButton, dateField, field, form, selectField, textField } from "./parts.js";
+import {
+  buttonRow,
+  checkField,
+  closeButton,
+  dateField,
+  field,
+  fieldLabel,
+  form,
+  selectField,
+  textField,
+} from "./parts.js";
 import { closeDialog, openDialog, showToast } from "./screen.js";
 
 const UNIT_SECS = { seconds: 1, minutes: 60, hours: 3600, days: 86400 };
@@ -14,6 +24,16 @@ const NOT_STORED = {
   kept: "Nothing was sent, because a pending job already has this id.",
   in_flight: "Nothing was sent, because the job with this id is in flight.",
 };
+
+/** The fields to which the error codes of src/rpc/error.h refer. The server's texts use the names of the protocol. */
+const FIELDS_BY_CODE = { 200: "body", 203: "delay", 205: "publisherkey", 224: "at", 225: "jobid" };
+
+/** Throws an ApiError if the reply says that no queue has received the message. */
+function checkStored({ id, job, duplicate, unroutable }) {
+  if (job in NOT_STORED) throw new ApiError(409, NOT_STORED[job]);
+  if (duplicate) throw new ApiError(409, `Nothing was sent, because this is a duplicate of the message ${id}.`);
+  if (unroutable) throw new ApiError(409, "The message was unroutable: no binding leads it to a queue.");
+}
 
 function watchMessage(id, queue, result) {
   // A fast consumer may acknowledge the message before the first poll, so start with a placeholder.
@@ -34,20 +54,26 @@ function watchMessage(id, queue, result) {
 }
 
 export function openTestMessageDialog(name, { isTopic = false, isExchange = false } = {}) {
-  async function send({ body = "", attributeLines, delay, unit, at, replace, ...labels }) {
+  async function send({ body = "", attributeLines, delay, unit, at, replace, ...labels }, element) {
     if (delay && at) throw new ApiError(400, "Enter either a delay or a delivery time.");
     if (replace && !labels.jobid) throw new ApiError(400, "Enter the id of the job to replace.");
     const target = isTopic ? topicName(name) : name;
-    const { id, job } = await sendAdminRequest(target, {
+    const reply = await sendAdminRequest(target, {
       cmd: "addmsg",
+      extended: true,
       body,
       attributes: attributeLines && parseAttributes(attributeLines),
       delay: delay && delay * UNIT_SECS[unit],
       deliverat: at && Date.parse(at),
       replace: replace && true,
       ...labels,
+    }).catch((error) => {
+      const label = error.code in FIELDS_BY_CODE && fieldLabel(element, FIELDS_BY_CODE[error.code]);
+      if (label) error.message = `${label}: ${error.message}`;
+      throw error;
     });
-    if (job in NOT_STORED) throw new ApiError(409, NOT_STORED[job]);
+    checkStored(reply);
+    const { id, job } = reply;
     const result = job === "replaced" ? "Accepted in place of the pending job" : "Accepted";
     if (!isTopic && may(name, "inspect", "manage")) return watchMessage(id, name, result);
     closeDialog();

@@ -3,7 +3,8 @@
 import { ApiError, may, runCommand } from "./api.js";
 import { connection } from "./connection.js";
 import { h } from "./dom.js";
-import { count, number, sentence } from "./format.js";
+import { count, number, sentence, splitHost } from "./format.js";
+import { hostOfTyped } from "./hosts.js";
 import { button, buttonRow, closeButton, field, form, mainButton, queueLink } from "./parts.js";
 import { countAndAsk } from "./question.js";
 import { action, closeDialog, dismissDialog, openDialog, showToast } from "./screen.js";
@@ -107,13 +108,16 @@ function confirmMove({ queue, to, moved: total, remaining, warning }, answer) {
 export function openMoveDialog(queue, { match, holder }) {
   const names = connection.overview.queues
     .filter((row) => row.queue !== queue && !row.temporary && may(row.queue, "publish"))
-    .map((row) => row.queue);
+    .map((row) => splitHost(row.queue))
+    .filter(([host]) => host === splitHost(queue)[0])
+    .map(([, name]) => name);
+  const filter = match && matchFilter(match);
   openDialog({
     title: `Move messages from ${queue}`,
     view: () =>
       form(
         "Count the messages",
-        ({ to }) => countAndAsk("msg/move", { queue, to, filter: match && matchFilter(match) }, confirmMove),
+        ({ to = "" }) => countAndAsk("msg/move", { queue, to, vhost: hostOfTyped(to, queue), filter }, confirmMove),
         h("p", "This moves the waiting, retrying and delayed messages", match && ` that contain "${match}"`, "."),
         holder && h("p", "To move the dead letters, go to ", queueLink(holder), "."),
         field("Destination queue", { name: "to", list: "destinations", required: true, autofocus: true }),

@@ -2,7 +2,7 @@
 // one tab.
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, it } from "node:test";
-import { Cluster } from "../e2e/lib/harness.mjs";
+import { Cluster, until } from "../e2e/lib/harness.mjs";
 import { DESKTOP, Tab, launch } from "./browser.mjs";
 import { Queue } from "./clients.mjs";
 
@@ -146,7 +146,7 @@ describe("a dialog", () => {
     await tab.visit(`queue/${cluster.info.queue}`, "Set up");
     for (const opener of ["Send a test message", "Bind to a topic", "Connect"]) {
       await tab.click(opener);
-      await tab.sees(/Cancel|Run this program/);
+      await tab.sees(/Cancel|Save this program/);
       assert.equal(await tab.dialog.evaluate((dialog) => dialog.scrollTop), 0, opener);
       await tab.answer(/^(Cancel|Close)$/);
     }
@@ -163,5 +163,155 @@ describe("a dialog", () => {
     await tab.fill({ Name: "often", Interval: "soon" });
     await isRefused("Create", `Invalid interval 'soon': "Interval" takes`);
     await tab.answer("Cancel");
+  });
+});
+
+describe("a typed name", () => {
+  it("means the queue or topic of the page's virtual host", async () => {
+    for (const host of ["", "shop~"]) {
+      for (const name of ["audit", "ledger", "failed"]) ctl("queue", "create", host + name);
+      ctl("topic", "create", `${host}news`);
+    }
+    await new Queue(cluster, "queue", "shop~orders").publish(1);
+    await tab.visit("queue/shop~audit", "Set up");
+    await tab.click("Bind to a topic");
+    await tab.fill({ Topic: "news " });
+    await tab.answer("Bind");
+    await tab.visit("topic/shop~news", "Subscriptions");
+    await tab.click("Bind a queue");
+    await tab.fill({ Queue: "ledger" });
+    await tab.answer("Bind");
+    const bindings = ctl("subscription", "list").subscriptions.filter(({ topic }) => topic.endsWith("news"));
+    assert.deepEqual(
+      bindings.map(({ subscription, topic }) => `${subscription} ${topic}`),
+      ["shop~audit shop~news", "shop~ledger shop~news"],
+    );
+
+    await tab.visit("queue/shop~orders", "Waiting 1");
+    await tab.click("Move to another queue");
+    await tab.fill({ Destination: "audit" });
+    await tab.click("Count the messages");
+    await tab.answer("Move 1");
+    await until(() => ctl("queue", "show", "shop~audit").messages === 1);
+    await tab.click(/^Show all/);
+    await tab.click(/^Change dead-letter-queue/);
+    await tab.fill({ Value: "failed" });
+    await tab.answer("Save");
+    assert.equal(ctl("queue", "show", "shop~orders").settings["dead-letter-queue"], "shop~failed");
+  });
+});
+
+describe("a form", () => {
+  it("does not enable a key that was disabled after it opened", async () => {
+    ctl("key", "create", "billing", "--allow", "billing:publish");
+    const shown = () => ctl("key", "show", "billing");
+    await tab.visit("access", "billing");
+    await tab.click("Expiry of billing");
+    ctl("key", "set", "billing", "--expires", "now");
+    await tab.answer("Save");
+    assert.equal(shown().expired, true);
+
+    await tab.sees("Expired");
+    await tab.click("Expiry of billing");
+    ctl("key", "set", "billing", "--expires", "2099-01-01");
+    await tab.fill({ Expires: "30 days" });
+    await isRefused("Save", `"Expires" is now '2099-01-01`);
+    assert.equal(shown().expires_ms, Date.UTC(2099, 0));
+    await tab.answer("Save");
+    assert.equal(Math.round((shown().expires_ms - Date.now()) / 86400000), 30);
+  });
+
+  it("changes only the edited quotas, and takes a size as the console prints it", async () => {
+    ctl("key", "create", "limited", "--allow", "limited:publish");
+    const limits = (...names) => names.map((name) => ctl("key", "show", "limited").quotas[name].limit);
+    await tab.visit("access", "limited");
+    await tab.click("Quotas of limited");
+    await tab.fill({ "max-stored-bytes": "1.5 GiB", "max-links": "1,200" });
+    ctl("key", "set", "limited", "max-publish-rate=50", "max-links=9");
+    await isRefused("Save", `form: "max-links" is now '9'.`);
+    await tab.examineIfFull("form-conflict");
+    await tab.answer("Save");
+    assert.deepEqual(limits("max-publish-rate", "max-links", "max-stored-bytes"), [50, 1200, 1.5 * 2 ** 30]);
+  });
+
+  it("shows a setting's newer value before it replaces that, also after a warning", async () => {
+    const queue = newQueue("contested", "max-deliveries=7", "retention-secs=9d", "max-message-bytes=1KiB");
+    const setting = (name) => queue.show().settings[name];
+    await queue.publish(1);
+    await tab.visit("queue/contested", "Settings");
+    await tab.click("Change max-deliveries, now 7");
+    ctl("queue", "set", "contested", "max-deliveries=12");
+    await tab.answer("Save");
+    assert.equal(setting("max-deliveries"), 12);
+
+    await tab.click("Change max-deliveries, now 12");
+    ctl("queue", "set", "contested", "max-deliveries=15");
+    await tab.fill({ Value: "20" });
+    await isRefused("Save", "max-deliveries is now '15'");
+    await tab.fill({ Value: "12" });
+    await tab.answer("Save");
+    await tab.sees("max-deliveries is now 12. It was 15.");
+
+    await tab.click(/^Change retention-secs/);
+    await tab.fill({ Value: "90 min" });
+    await tab.click("Save");
+    await tab.sees("Warning");
+    ctl("queue", "set", "contested", "retention-secs=10d");
+    await isRefused("Change the setting", "retention-secs is now '10d'");
+    await tab.answer("Change the setting");
+    await tab.click(/^Change max-message-bytes/);
+    await tab.fill({ Value: "2.0 KiB" });
+    await tab.answer("Save");
+    assert.deepEqual([setting("retention-secs"), setting("max-message-bytes")], [5400, 2048]);
+  });
+
+  it("shows the newer timing of a schedule or a job before it replaces that", async () => {
+    const [id] = await newQueue("timed").publish(1, () => ({ body: "x", jobid: "late", delay: 3600 }));
+    ctl("schedule", "create", "timer", "--queue", "timed", "--cron", "@daily", "--time-zone", "Asia/Tokyo", "--body=x");
+    await tab.visit("schedule/queue/timed/timer", "Next occurrences");
+    await tab.click("Edit");
+    ctl("schedule", "set", "timer", "--every", "2h");
+    await tab.fill({ Cron: "0 3 * * *" });
+    await isRefused("Save", "every is now '2h'");
+    await tab.answer("Save");
+    const { cron, time_zone } = ctl("schedule", "show", "timer");
+    assert.deepEqual([cron, time_zone], ["0 3 * * *", "Asia/Tokyo"]);
+
+    await tab.visit(`message/${id}/timed`, "delayed");
+    await tab.click("Reschedule");
+    ctl("job", "reschedule", "timed", "late", "--at", "2060-01-01T00:00Z");
+    await tab.fill({ "Delivery time": "2061-01-01T05:30" });
+    await isRefused("Reschedule", `"Delivery time" is now '1 Jan 2060, 05:30:00'`);
+    await tab.answer("Reschedule");
+    assert.equal(ctl("job", "show", "timed", "late").ready_ms, Date.UTC(2061, 0));
+  });
+
+  it("says that binding again does not change the filter", async () => {
+    newQueue("reader");
+    ctl("topic", "create", "press");
+    ctl("subscription", "bind", "reader", "--topic", "press", "--kinds", "sport");
+    await tab.visit("queue/reader", "Set up");
+    await tab.click("Bind to a topic");
+    await tab.fill({ Topic: "press", "Kind filter": "weather" });
+    await isRefused("Bind", /Nothing was changed.* "Kind filter" remains 'sport'/);
+    await tab.answer("Cancel");
+  });
+});
+
+describe("a test message", () => {
+  it("gets the queue's defaults and limits, and can have any key", async () => {
+    newQueue("ordinary", "delay-secs=1h", "max-message-bytes=1KiB");
+    await tab.visit("queue/ordinary", "Set up");
+    await tab.click("Send a test message");
+    await tab.fill({ Body: "x".repeat(2000) });
+    await isRefused("Send", "max-message-bytes");
+    await tab.fill({ Body: "short", "Job id": "x".repeat(200) });
+    await isRefused("Send", '"Job id": Invalid');
+    await tab.fill({ "Job id": "", "Message key": "ada@example.org" });
+    await tab.click("Send");
+    await tab.sees("The message is delayed");
+    await tab.answer("Close");
+    const [{ durability, key }] = ctl("msg", "search", "ordinary", "--state", "delayed").messages;
+    assert.deepEqual([durability, key], [2, "ada@example.org"]);
   });
 });
