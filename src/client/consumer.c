@@ -281,6 +281,7 @@ put_login_cb(struct connection *l, struct json_writer *w)
         return;
     c->capacity = wanted_capacity(c);
     json_put_u64(w, "capacity", c->capacity);
+    json_put_bool(w, "unconfirmedacks", true);
     if (c->session[0] != '\0') {
         json_put_string(w, "sessionid", c->session);
         json_put_bool(w, "replay", true);
@@ -396,7 +397,8 @@ end_grace_period(struct holdfast_consumer *c, uint64_t now_ms, uint64_t give_up_
                        count == 1 ? "message is" : "messages are");
     if (now_ms < give_up_ms)
         return;
-    if (!is_all_confirmed(c) && c->error.code == 0) {
+    /* Only the reply to the logout confirms that the acks have reached the disks. */
+    if ((!is_all_confirmed(c) || c->has_logged_out) && c->error.code == 0) {
         l->client->has_left_undone = true;
         (void)client_fail(&c->error, HOLDFAST_TIMEOUT,
                           "the close timeout expired: messages without a confirmed ack "

@@ -117,6 +117,16 @@ gateway_client_disconnect(struct gateway *g, struct gateway_client *client)
     gateway_client_free(g, client);
 }
 
+void
+gateway_client_abandon(struct gateway *g, struct gateway_client *client)
+{
+    if (!client->is_closed) {
+        client->is_node_loss = true;
+        gateway_client_put_closed(g, client);
+    }
+    gateway_client_disconnect(g, client);
+}
+
 /* --- Requests --- */
 
 void
@@ -205,6 +215,26 @@ record_signal(struct gateway_client *client, const struct signal *signal)
     client->is_node_loss = signal->is_node_loss;
 }
 
+/* Returns true for a login like those of the client libraries, which resume their producer or
+ * session after a lost connection. */
+static bool
+can_move(const struct rpc_msg *rpc)
+{
+    if (rpc->kind != RPC_LOGIN)
+        return false;
+    const struct login_fields *login = CONTAINER_OF(rpc, const struct request, rpc)->login;
+    return login->has_batches && (login->has_producer || login->role == ROLE_SUBSCRIBER);
+}
+
+static void
+begin_login(const struct gateway *g, struct gateway_client *client, struct request *r)
+{
+    set_phase(client, GATEWAY_CLIENT_LOGGING_IN);
+    client->can_move = can_move(&r->rpc);
+    /* A leader of version 1 would reply to the logout without waiting for the fsync of the acks. */
+    r->login->has_unconfirmed_acks &= format_has(g->state->format_version, 2);
+}
+
 void
 gateway_handle(struct gateway *g, struct rpc_msg *rpc)
 {
@@ -221,7 +251,7 @@ gateway_handle(struct gateway *g, struct rpc_msg *rpc)
     /* The id of an AMQP link was reused before the leader confirmed the earlier link's
      * end. */
     bool is_reused = client != NULL && client->is_closed && rpc->kind == RPC_LOGIN;
-    if ((is_first && g->is_unavailable) || is_reused)
+    if ((is_first && (g->is_unavailable || (g->is_isolated && can_move(rpc)))) || is_reused)
         close_connection(g, rpc->conn);
     else if (is_first)
         client = client_new(g, rpc->conn);
@@ -239,7 +269,7 @@ gateway_handle(struct gateway *g, struct rpc_msg *rpc)
         return;
     }
     if (rpc->kind == RPC_LOGIN && client->phase == GATEWAY_CLIENT_API)
-        set_phase(client, GATEWAY_CLIENT_LOGGING_IN);
+        begin_login(g, client, CONTAINER_OF(rpc, struct request, rpc));
     if (rpc->kind == RPC_API_REQUEST)
         CONTAINER_OF(rpc, struct api_request, rpc)->poll_started_ms = g->now_ms;
     rpc->seq = ++g->last_number;

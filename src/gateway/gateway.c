@@ -22,6 +22,10 @@
 /* The round trip to the leader counts one and a half times, which allows for jitter. */
 #define ROUND_TRIP_US_PER_MS 1500
 
+/* The range of isolation_ms(). */
+#define ISOLATION_MIN_MS 3000
+#define ISOLATION_MAX_MS (LIMIT_FAILOVER_WAIT_MS / 2)
+
 /* Returns the time within which the leader must echo one of this node's heartbeats.
  * Otherwise the node accepts no new clients. A healthy round trip takes at most two
  * heartbeat intervals, which is 0.4 election timeouts. */
@@ -29,6 +33,14 @@ static uint64_t
 echo_timeout_ms(const struct gateway *g)
 {
     return g->options.election_ms * 3 / 2;
+}
+
+/* Returns how long a node must lack a leader before it suspects that the others have one. A failover
+ * takes at most three election timeouts. The upper bound leaves a client time to publish elsewhere. */
+static uint64_t
+isolation_ms(const struct gateway *g)
+{
+    return min_u64(max_u64(3 * g->options.election_ms, ISOLATION_MIN_MS), ISOLATION_MAX_MS);
 }
 
 static void
@@ -120,17 +132,35 @@ gateway_status(const struct gateway *g)
     return &g->status;
 }
 
+static void
+log_closed(const struct gateway *g, uint64_t count, const char *cause)
+{
+    char fields[160];
+    if (count == 0)
+        return;
+    (void)snprintf(fields, sizeof fields, "count=%llu cause=\"%s\"", (unsigned long long)count,
+                   cause);
+    g->options.sender.event_cb(g->options.sender.ctx, "clients.closed", fields);
+}
+
+/* Sends away the clients that can move to another node (invariant W7 in gateway.h). */
+static void
+disconnect_movable(struct gateway *g)
+{
+    uint64_t before = g->status.clients;
+    LIST_FOREACH_SAFE (node, &g->clients)
+        if (gateway_client_of(node)->can_move)
+            gateway_client_abandon(g, gateway_client_of(node));
+    log_closed(g, before - g->status.clients,
+               "no leader is responding, and these clients can move to another node");
+}
+
 /* Disconnects all clients (invariant W4 in gateway.h) and opens a new channel to the
  * leader. */
 static void
 disconnect_all(struct gateway *g, const char *cause)
 {
-    char fields[160];
-    if (g->status.clients > 0) {
-        (void)snprintf(fields, sizeof fields, "count=%llu cause=\"%s\"",
-                       (unsigned long long)g->status.clients, cause);
-        g->options.sender.event_cb(g->options.sender.ctx, "clients.closed", fields);
-    }
+    log_closed(g, g->status.clients, cause);
     LIST_FOREACH_SAFE (node, &g->clients)
         gateway_client_disconnect(g, gateway_client_of(node));
     gateway_forget_replies(g, UINT64_MAX);
@@ -227,12 +257,15 @@ watch_service(struct gateway *g, struct gateway_view view, uint64_t now_ms)
          * does not, the suspension counts as time without a leader. */
         if (!view.is_fenced || g->is_unavailable)
             g->served_ms = now_ms;
-        g->is_unavailable = false;
+        g->is_unavailable = g->is_isolated = false;
     } else if (!g->is_unavailable &&
                (is_behind || now_ms >= g->served_ms + LIMIT_FAILOVER_WAIT_MS)) {
         g->is_unavailable = true;
         disconnect_all(g, is_behind ? "this node has not applied a change to queues or access keys"
                                     : "no leader is responding");
+    } else if (!g->is_isolated && now_ms >= g->served_ms + isolation_ms(g)) {
+        g->is_isolated = true;
+        disconnect_movable(g);
     }
 }
 

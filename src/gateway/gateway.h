@@ -32,6 +32,8 @@
  *      client has seen confirmed (decision "leases for denials"). The leader answers heartbeats with
  *      leases, and holds back the confirmation of a change until each node has applied the change or
  *      has no lease left.
+ *   W7 A client that can resume its producer or session elsewhere is closed as soon as the node has
+ *      had no leader for longer than an election takes, because the other nodes may have one.
  *
  * The network threads limit the memory of pending requests, and stop reading when their
  * budget is used up. The gateway counts the pending requests of closed connections
@@ -149,7 +151,7 @@ struct gateway_status {
     uint64_t recovered_total;  /* Replies recovered from the log. */
     uint64_t retried_total;    /* Requests retried on a new leader. */
     /* The number of clients that the gateway closed because it had no usable leader, or
-     * could not determine the outcome of their requests or retry them (invariants W4 and W5
+     * could not determine the outcome of their requests or retry them (invariants W4, W5 and W7
      * at the top of this file). */
     uint64_t closed_total;
 };

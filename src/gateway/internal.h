@@ -36,6 +36,7 @@ struct gateway_client {
     bool is_timed_out;       /* See signal.is_timed_out. */
     bool is_orderly;         /* See signal.is_orderly. */
     bool is_node_loss;       /* See signal.is_node_loss. */
+    bool can_move;           /* It can continue on another node without a loss or a duplicate. */
     bool has_lost_queue;     /* A leader has given up this owner of a queue. */
     uint64_t orphaned_bytes; /* The memory of the requests pending at the close. */
     struct reattach_state reattach_state;
@@ -85,6 +86,8 @@ struct gateway {
     /* True if the node has had no usable leader for too long, so that all clients are
      * closed (invariant W4 in gateway.h). */
     bool is_unavailable;
+    /* True if the node has had no leader for longer than an election takes (invariant W7). */
+    bool is_isolated;
     /* The log index of the latest configuration change, as the leader reported it. */
     uint64_t awaited;
     /* The last time at which the leader was responsive and this node had applied the
@@ -176,6 +179,8 @@ enum status gateway_client_decode_push(struct gateway *g,
 /* Closes the connection of a client that the gateway cannot serve correctly (invariant
  * W4 in gateway.h), and frees the client. */
 void gateway_client_disconnect(struct gateway *g, struct gateway_client *client);
+/* Works like gateway_client_disconnect() for a client that the leader may still serve. */
+void gateway_client_abandon(struct gateway *g, struct gateway_client *client);
 
 /* Replies to a pending request with an error, or disconnects the client if its protocol cannot
  * report that error. The client may be freed as a result. */

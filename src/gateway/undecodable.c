@@ -72,17 +72,6 @@ gateway_leader_check_version(const struct gateway_leader *h, struct rpc_msg *rpc
 
 /* --- On the client's node --- */
 
-/* Disconnects a client that the leader still serves. */
-static void
-abandon(struct gateway *g, struct gateway_client *client)
-{
-    if (!client->is_closed) {
-        client->is_node_loss = true;
-        gateway_client_put_closed(g, client);
-    }
-    gateway_client_disconnect(g, client);
-}
-
 void
 gateway_client_fail(struct gateway *g,
                     struct gateway_client *client,
@@ -92,7 +81,7 @@ gateway_client_fail(struct gateway *g,
     enum rpc_kind kind = pending->kind;
     /* AMQP cannot report that a settlement, a grant of credit or a detach has failed. */
     if (client->reattach_state.is_link && kind != RPC_PUBLISH && kind != RPC_TRANSACTION) {
-        abandon(g, client);
+        gateway_client_abandon(g, client);
         return;
     }
     struct rpc_msg *failed = rpc_copy(pending);
@@ -115,5 +104,5 @@ gateway_skip_undecodable(struct gateway *g, const struct encoded_msg *item)
     blob_put(g->reader.last_body);
     g->reader.last_body = NULL;
     if (client != NULL)
-        abandon(g, client);
+        gateway_client_abandon(g, client);
 }

@@ -462,9 +462,9 @@ struct login_fields {
      * The broker then fills in `settings` when the login succeeds. */
     bool is_extended;
     struct login_settings settings;
-    /* True if the client enables batches. Only the protocol uses this field, and it is not
-     * encoded. */
+    /* True if the client enables batches. This field and the next are not encoded. */
     bool has_batches;
+    bool has_unconfirmed_acks; /* True if a subscriber's ack batches need not wait for an fsync. */
 };
 
 enum reply_shape {

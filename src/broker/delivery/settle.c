@@ -312,7 +312,7 @@ logout_handle(struct broker *b, struct client *c, struct request *r)
     struct leader_queue *lq = c->lq;
     session_logout(b, c);
     r->reply.after = AFTER_LOGOUT;
-    reply_ok(b, c, r, REPLY_LOGOUT, batch_open_number(b));
+    reply_ok(b, c, r, REPLY_LOGOUT, batch_confirm_settlements(b));
     client_free(b, c);
     dispatch(b, lq);
 }

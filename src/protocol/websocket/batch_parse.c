@@ -167,6 +167,7 @@ read_entries(const struct request_source *source,
         mail_list_add(requests, &r->rpc.mail);
         count -= r->batch->count;
         r->batch->has_more = count > 0;
+        r->batch->is_unconfirmed = source->has_unconfirmed_acks;
         for (uint32_t i = 0; i < r->batch->count; i++) {
             if (!has_publishes)
                 read_copy(in, r->batch->entries[i].id.b, UUID_SIZE);

@@ -16,6 +16,7 @@ struct request_source {
     enum login_role role;
     enum queue_type type;
     bool is_extended;
+    bool has_unconfirmed_acks;
 };
 
 /* The tables and buffers that a network thread reuses for every request. */

@@ -63,6 +63,8 @@ read_subscriber(struct request_parser *p, struct login_fields *f, uint16_t *code
         code_add(code, FAILURE_CAPACITY);
     if (replay != NULL && !field_bool(replay, &f->replay))
         code_add(code, FAILURE_REPLAY);
+    if (f->has_batches)
+        (void)field_bool(json_find(&p->object, "unconfirmedacks"), &f->has_unconfirmed_acks);
 }
 
 /* Reads the producer id of a publisher's login, if it has one. */

@@ -555,6 +555,7 @@ consume(struct holdfast_error *error)
                                : handler_cb,
         .batch_handler = is_batch ? batch_cb : NULL,
         .concurrency = number("concurrency"),
+        .prefetch = number("prefetch"),
         .timeout_ms = 1000 * number("timeout"),
         .batch_size = number("batch"),
         .batch_wait_ms = 1000 * number("batch-wait"),

@@ -18,10 +18,11 @@ import { Topics } from "../../e2e/lib/subscriptions.mjs";
 const ATTEMPTS = 3; // An election on a busy machine can fail a request.
 const TIMEOUT_MS = 60000;
 // The short form cuts the power only after these cases, and checks the earlier ones at the same time.
-const SHORT_CUTS = ["amqp091-pipeline", "amqp091-channel-close", "amqp10-detach"];
+const SHORT_CUTS = ["websocket-logout", "websocket-jobs", "amqp091-pipeline", "amqp091-channel-close", "amqp10-detach"];
 // The durabilities of a pipeline, whose bodies are m0, m1 and so on. The last message needs no fsync.
 const PIPELINE = [1, 2, 1, 2, 1].map((durability, i) => ({ body: `m${i}`, durability }));
 const PERSISTENT = PIPELINE.filter((m) => m.durability === 2).map((m) => m.body);
+const LIBRARY_WORKER = { capacity: 1, batch: true, unconfirmedacks: true }; // As the client libraries log in.
 
 // amqplib has no methods for transactions. These are their ids, and that of a reply is 1 more.
 const [TX_SELECT, TX_COMMIT] = [10, 20].map((method) => (90 << 16) + method);
@@ -155,6 +156,38 @@ const CASES = {
     const client = await websocket(await create(q, ["input"]), "subscriber", { capacity: 1, batch: true });
     assert.deepEqual(await batch.ack(client, [(await batch.receive(client, 1))[0].id]), [0]);
     return isEmpty(q);
+  },
+  async "websocket-logout"(q) {
+    const client = await websocket(await create(q, ["input"]), "subscriber", LIBRARY_WORKER);
+    const [{ id }] = await batch.receive(client, 1);
+    await sleep(100); // The periodic fsync that the delivery has scheduled must not cover the ack.
+    assert.deepEqual(await batch.ack(client, [id]), [0]);
+    assert.equal((await client.ask({ logout: true })).status, "Logout Success.");
+    return isEmpty(q);
+  },
+  // Nothing confirms the acks, so finished jobs may be repeated, but no other job may be lost.
+  async "websocket-jobs"(q) {
+    const jobs = Array.from({ length: 400 }, (_, n) => `job ${n}`);
+    const publisher = await websocket(await create(q), "publisher", { batch: true });
+    cluster.ctl(node().id, "queue", "set", q, "saved-session-timeout-secs=1");
+    const confirms = await batch.publish(
+      publisher,
+      jobs.map((body) => ({ body })),
+    );
+    const unfinished = new Set(confirms.map(({ id }) => id));
+    const worker = await websocket(q, "subscriber", LIBRARY_WORKER);
+    while (unfinished.size > jobs.length / 2) {
+      const [{ id }] = await batch.receive(worker, 1);
+      assert.deepEqual(await batch.ack(worker, [id]), [0]);
+      unfinished.delete(id);
+    }
+    return async () => {
+      const successor = await websocket(q, "subscriber", { ...LIBRARY_WORKER, capacity: jobs.length });
+      const left = await batch.receive(successor, await count(q)).finally(() => successor.drop());
+      const lost = unfinished.difference(new Set(left.map(({ id }) => id)));
+      demand(lost.size === 0, `${q} has lost ${lost.size} jobs`);
+      console.log(`note ${left.length - unfinished.size} of ${jobs.length / 2} finished jobs were repeated`);
+    };
   },
   async "websocket-transaction"(q) {
     const to = await create(`${q}-out`);

@@ -63,6 +63,13 @@ is_library(const struct client *c)
     return c->type == &library_client;
 }
 
+/* Half of the library clients wait for the fsync of each batch of acks. */
+static bool
+has_unconfirmed_acks(const struct client *c)
+{
+    return is_library(c) && c->number % 2 == 0;
+}
+
 /* --- From the server --- */
 
 static const struct pending *
@@ -82,8 +89,9 @@ on_reply(struct socket *s, unsigned code, struct slice text)
     s->replied++;
     s->connection.awaited -= p.is_awaited;
     serials_set_result(p.published, code == 0 ? PUBLISH_CONFIRMED : PUBLISH_REJECTED);
+    bool is_unconfirmed = s == &s->owner->consumer && has_unconfirmed_acks(c) && !is_publish;
     if (code == 0 && p.is_ack)
-        client_confirm_ack(c, &p.settled);
+        (is_unconfirmed ? client_report_ack : client_confirm_ack)(c, &p.settled);
     if (code != 0 && p.is_awaited)
         (void)client_report(c, is_publish ? RESULT_DONE : RESULT_FAILED, text);
     if (code == CODE_NOT_DURABLE ||
@@ -521,6 +529,8 @@ consume(struct client *c, const struct line *l)
 {
     struct websocket_client *w = websocket_of(c);
     begin_login(c, "subscriber", "distribute", is_library(c));
+    if (has_unconfirmed_acks(c))
+        bytes_put_text(&payload, ",\"unconfirmedacks\":true");
     if (line_has(l, "resume"))
         bytes_printf(&payload, ",\"replay\":true,\"sessionid\":\"%s\"", w->session);
     bytes_printf(&payload, ",\"capacity\":%u}", c->consumer.prefetch);
@@ -686,7 +696,8 @@ disconnect(struct client *c, bool is_orderly)
     if (has_consumer && is_orderly) {
         w->session_queue[0] = '\0';
         bytes_put_text(&payload, "{\"logout\":true}");
-        (void)call(&w->consumer);
+        if (call(&w->consumer))
+            world_confirms_close(w->consumer.connection.stream.number);
     }
     connection_drop(&w->consumer.connection);
     connection_drop(&w->watcher.connection);

@@ -52,6 +52,66 @@ START_TEST(clients_wait_ten_seconds_for_a_leader)
 }
 END_TEST
 
+static struct request *
+library_login(uint64_t conn, enum login_role role)
+{
+    struct request *r = rig_login(conn, role);
+    r->login->is_extended = r->login->has_batches = true;
+    r->login->has_producer = role == ROLE_PUBLISHER;
+    return r;
+}
+
+static void
+set_isolated(int node, enum rig_frames loses)
+{
+    for (int other = OLD; other <= OTHER; other++)
+        if (other != node)
+            rig->loses[node][other] = rig->loses[other][node] = loses;
+}
+
+START_TEST(an_isolated_node_first_closes_the_clients_that_can_move)
+{
+    rig_log_in(_i, 1, ROLE_PUBLISHER);
+    rig_expect_ok(_i, library_login(2, ROLE_PUBLISHER));
+    rig_expect_ok(_i, library_login(3, ROLE_SUBSCRIBER));
+    set_isolated(_i, LOSES_ALL);
+    rig_send(_i, library_login(4, ROLE_PUBLISHER));
+    rig_run(2900);
+    expect_reported(_i, "");
+    rig_run(1700);
+    expect_reported(_i, "2:close 3:close 4:close");
+    rig_send(_i, library_login(5, ROLE_PUBLISHER));
+    expect_reported(_i, "5:close");
+    ck_assert_uint_eq(rig_status(_i)->clients, 1);
+}
+END_TEST
+
+START_TEST(the_leader_learns_which_clients_an_isolated_node_has_closed)
+{
+    rig_log_in(HOME, 1, ROLE_PUBLISHER);
+    rig_expect_ok(HOME, library_login(2, ROLE_SUBSCRIBER));
+    rig->loses[OLD][HOME] = LOSES_CHANNEL;
+    rig_run(4700);
+    expect_reported(HOME, "2:close");
+    rig->loses[OLD][HOME] = LOSES_NOTHING;
+    rig_run(1000);
+    ck_assert_uint_eq(live().tasks, 1);
+    rig_publish(HOME, 1, "a");
+    rig_expect_ok(HOME, library_login(3, ROLE_PUBLISHER));
+}
+END_TEST
+
+START_TEST(an_election_moves_no_client)
+{
+    rig_expect_ok(HOME, library_login(1, ROLE_PUBLISHER));
+    rig_expect_ok(HOME, library_login(2, ROLE_SUBSCRIBER));
+    rig_fail_over(OTHER);
+    rig_run(LIMIT_FAILOVER_WAIT_MS);
+    expect_reported(HOME, "");
+    ck_assert_uint_eq(rig_status(HOME)->clients, 2);
+}
+END_TEST
+
 START_TEST(all_nodes_have_a_target_delay_while_two_queues_are_active)
 {
     (void)rig_create("quiet");
@@ -842,6 +902,9 @@ gateway_leader_suite(void)
     TCase *t = tcase_create("leader");
     tcase_add_checked_fixture(t, set_up, rig_end);
     tcase_add_test(t, clients_wait_ten_seconds_for_a_leader);
+    tcase_add_loop_test(t, an_isolated_node_first_closes_the_clients_that_can_move, OLD, HOME + 1);
+    tcase_add_test(t, the_leader_learns_which_clients_an_isolated_node_has_closed);
+    tcase_add_test(t, an_election_moves_no_client);
     tcase_add_test(t, all_nodes_have_a_target_delay_while_two_queues_are_active);
     tcase_add_test(t, the_clients_of_a_crashed_node_end_immediately);
     tcase_add_test(t, a_silent_gateway_times_out_and_restarts);
