@@ -40,6 +40,8 @@ struct publish {
     struct bytes request;
     uint64_t seq; /* The sequence number, or 0 if the message is not durable. */
     bool was_sent;
+    bool was_resent;
+    bool *is_uncertain; /* If not NULL, says whether the server may have stored the message. */
     /* In the list `sent`: true if this publish is the last one of its batch or JSON
      * request. */
     bool ends_request;
@@ -66,6 +68,7 @@ struct awaited {
     struct waiter *waiter;
     size_t index;
     struct holdfast_outcome *outcome; /* NULL if the caller does not need it. */
+    bool *is_uncertain;               /* Likewise. */
 };
 
 struct publisher {
@@ -179,6 +182,7 @@ report(struct publisher *p,
     x->confirm_cb(result, error, x->context);
     client_lock(p->connection.client);
     x->confirm_cb = NULL;
+    x->is_uncertain = NULL;
     x->timeout_ms = HOLDFAST_NO_TIMEOUT;
     p->unreported--;
     connection_announce(&p->connection);
@@ -312,7 +316,10 @@ next_unsent(struct publisher *p)
 static void
 mark_sent(struct publisher *p, struct publish *x)
 {
+    x->was_resent = x->was_sent;
     x->was_sent = true;
+    if (x->is_uncertain != NULL)
+        *x->is_uncertain = true;
     x->ends_request = true;
     p->sent_count++;
     list_remove(&x->node);
@@ -363,16 +370,21 @@ feed_cb(struct connection *l)
 
 /* Reports the outcome of the oldest publish in `sent`, which has failed if error->code
  * is not 0. Returns true if that publish was the last one of its request. A rejected
- * publish is never retried, because later publishes have already overtaken it. */
+ * publish is never retried, because later publishes have already overtaken it.
+ * is_own_result is false if the reply applies to the whole request. */
 static bool
 finish_oldest(struct publisher *p,
               const struct holdfast_publish_result *result,
-              const struct holdfast_error *error)
+              const struct holdfast_error *error,
+              bool is_own_result)
 {
     /* `sent` is not empty here, because connection.c rejects a reply if no request is
      * pending. */
     struct publish *x = publish_of(list_first(&p->sent));
     bool ends_request = x->ends_request;
+    /* A rejection covers an earlier attempt only if the server has checked the sequence number. */
+    if (x->is_uncertain != NULL && error->code != FAILURE_OUTCOME_FORGOTTEN)
+        *x->is_uncertain = x->was_resent && !(is_own_result && x->seq != 0);
     if (error->code == FAILURE_OUTCOME_FORGOTTEN)
         report_uncertain(p, x);
     else if (error->code != 0)
@@ -397,7 +409,7 @@ handle_frame_cb(struct connection *l, const struct fields *frame)
     if (connection_read_refusal(frame, &error) == 0 && !l->client->options.is_copy)
         return false;
     publisher_of(l)->replied_ms = now_monotonic_ms();
-    while (!finish_oldest(publisher_of(l), &result, &error))
+    while (!finish_oldest(publisher_of(l), &result, &error, false))
         ; /* Bounded by the entries of a batch. */
     return true;
 }
@@ -413,7 +425,7 @@ handle_batch_cb(struct connection *l, struct client_batch *batch)
     for (size_t left = batch->count; left > 0; left--) {
         if (!client_batch_read_confirm(&batch->entries, &result, &error))
             return false;
-        if (finish_oldest(publisher_of(l), &result, &error))
+        if (finish_oldest(publisher_of(l), &result, &error, true))
             return left == 1;
     }
     return false; /* The reply has fewer entries than the request. */
@@ -686,12 +698,14 @@ submit(struct publisher *p,
        uint32_t timeout_ms,
        holdfast_confirm_cb *confirm,
        void *context,
+       bool *is_uncertain,
        struct holdfast_error *error)
 {
     struct holdfast *client = p->connection.client;
     struct publish *x = mem_calloc(1, sizeof *x);
     x->confirm_cb = confirm;
     x->context = context;
+    x->is_uncertain = is_uncertain;
     x->timeout_ms = message->timeout_ms != 0 ? message->timeout_ms : timeout_ms;
     x->submitted_ms = now_monotonic_ms();
     bool is_durable = !client->options.is_copy && message->durability != HOLDFAST_ZERO;
@@ -722,8 +736,8 @@ holdfast_publish_async(struct holdfast *client,
     int code = get_publisher(client, queue, &p, error);
     if (code != 0)
         return code;
-    code =
-        submit(p, message, HOLDFAST_NO_TIMEOUT, confirm, context, error != NULL ? error : &ignored);
+    code = submit(p, message, HOLDFAST_NO_TIMEOUT, confirm, context, NULL,
+                  error != NULL ? error : &ignored);
     put_publisher(p);
     return code;
 }
@@ -752,7 +766,8 @@ submit_awaited(struct publisher *p,
     if (a->waiter->has_timed_out)
         return client_fail(error, HOLDFAST_TIMEOUT,
                            "the message was not sent, because an earlier one timed out");
-    return submit(p, message, client->options.publish_timeout_ms, outcome_cb, a, error);
+    return submit(p, message, client->options.publish_timeout_ms, outcome_cb, a, a->is_uncertain,
+                  error);
 }
 
 /* Waits for all outcomes, and returns the first error. p may be NULL if w->pending is
@@ -768,12 +783,13 @@ await_outcomes(struct publisher *p, const struct waiter *w, struct holdfast_erro
 }
 
 int
-holdfast_publish_many(struct holdfast *client,
-                      const char *queue,
-                      const struct holdfast_publication *messages,
-                      size_t count,
-                      struct holdfast_outcome *ret_outcomes,
-                      struct holdfast_error *error)
+publisher_send_many(struct holdfast *client,
+                    const char *queue,
+                    const struct holdfast_publication *messages,
+                    size_t count,
+                    struct holdfast_outcome *ret_outcomes,
+                    bool *ret_is_uncertain,
+                    struct holdfast_error *error)
 {
     struct waiter w = {.client = client, .pending = count};
     struct awaited *requests = mem_calloc(count, sizeof *requests);
@@ -782,7 +798,10 @@ holdfast_publish_many(struct holdfast *client,
     bool is_usable =
         check_may_wait(client, &failure) == 0 && get_publisher(client, queue, &p, &failure) == 0;
     for (size_t i = 0; i < count; i++) {
-        requests[i] = (struct awaited){&w, i, ret_outcomes != NULL ? &ret_outcomes[i] : NULL};
+        requests[i] = (struct awaited){&w, i, ret_outcomes != NULL ? &ret_outcomes[i] : NULL,
+                                       ret_is_uncertain != NULL ? &ret_is_uncertain[i] : NULL};
+        if (ret_is_uncertain != NULL)
+            ret_is_uncertain[i] = false;
         if (!is_usable || submit_awaited(p, &messages[i], &requests[i], &failure) != 0)
             outcome_cb(NULL, &failure, &requests[i]);
     }
@@ -791,6 +810,17 @@ holdfast_publish_many(struct holdfast *client,
         put_publisher(p);
     mem_free(requests);
     return code;
+}
+
+int
+holdfast_publish_many(struct holdfast *client,
+                      const char *queue,
+                      const struct holdfast_publication *messages,
+                      size_t count,
+                      struct holdfast_outcome *ret_outcomes,
+                      struct holdfast_error *error)
+{
+    return publisher_send_many(client, queue, messages, count, ret_outcomes, NULL, error);
 }
 
 int

@@ -1,6 +1,8 @@
-/* Implements pub, which publishes its argument or each line of standard input. Each
- * message is confirmed before the next is sent, so no line after a failed one is
- * stored. It uses the client library, or the admin request "addmsg" on a control socket. */
+/* Implements pub, which publishes its argument or each line of standard input.
+ *
+ * With the client library, the complete lines of a read are sent as a group, and each group is
+ * confirmed before the next is sent. A line after a failed one can therefore be stored, so a failure
+ * reports the fate of every line. The admin request "addmsg" of a control socket has one message. */
 #include "base/json/json_tree.h"
 #include "base/mem.h"
 #include "base/text/calendar.h"
@@ -11,12 +13,14 @@
 #include "client/publisher.h"
 #include "command/attributes.h"
 #include "ctl/cli/answer.h"
+#include "ctl/cli/interrupt.h"
 #include "ctl/commands/admin.h"
 #include "ctl/transport/library.h"
 #include "ctl/transport/login.h"
 #include "rpc/error.h"
 
 #include <errno.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,11 +28,26 @@
 #include <time.h>
 #include <unistd.h>
 
+#define GROUP_LINES 1000
+#define READ_BYTES  (1u << 20)
+
+enum fate { FATE_STORED, FATE_UNCERTAIN, FATE_NOT_STORED };
+
+/* The messages that are sent together. */
+struct group {
+    size_t count;
+    struct holdfast_publication messages[GROUP_LINES];
+    struct holdfast_outcome outcomes[GROUP_LINES];
+    bool is_uncertain[GROUP_LINES]; /* True if a failed message may be stored. */
+};
+
 struct pub {
     const struct options *o;
     struct library library;
-    uint64_t count; /* The number of confirmed messages. */
-    uint64_t at_ms; /* The value of --at, or 0. */
+    struct group *group;
+    uint64_t count;       /* The number of messages before the group, which are all confirmed. */
+    size_t longest_bytes; /* The size of the longest line so far. */
+    uint64_t at_ms;       /* The value of --at, or 0. */
     struct json_node attribute_tree;
     struct holdfast_attribute *attributes; /* Borrows from attribute_tree. */
 };
@@ -68,13 +87,17 @@ publication_of(const struct options *o, struct slice body)
 static enum ctl_exit
 send_to_socket(const struct options *o,
                const struct holdfast_publication *m,
-               struct holdfast_publish_result *result)
+               struct holdfast_publish_result *result,
+               bool *ret_is_uncertain)
 {
     struct admin a;
     admin_init(&a, o);
     json_put_bool(&a.w, "extended", true);
     message_put(&a.w, m);
     enum ctl_exit code = admin_send_request(&a, "addmsg");
+    uint16_t refusal = reply_code(&a.fields);
+    *ret_is_uncertain = refusal == 0 || failure_kind(refusal) == FAILURE_KIND_SERVER ||
+                        failure_kind(refusal) == FAILURE_KIND_DONE;
     if (code == CTL_DONE && !reply_copy_text(&a.fields, "id", result->id, sizeof result->id))
         code = ctl_fail(o, CTL_FAILED, "cannot parse the reply");
     result->is_duplicate = code == CTL_DONE && reply_bool(&a.fields, "duplicate");
@@ -84,19 +107,6 @@ send_to_socket(const struct options *o,
             if (strcmp(job, JOB_RESULTS[i].name) == 0)
                 result->job = i;
     admin_end(&a);
-    return code;
-}
-
-static enum ctl_exit
-send_to_library(struct pub *p,
-                const struct holdfast_publication *m,
-                struct holdfast_publish_result *result)
-{
-    struct holdfast_error error;
-    int failure = holdfast_publish(p->library.client, p->o->queue, m, result, &error);
-    enum ctl_exit code = failure == 0 ? CTL_DONE : library_fail(&p->library, &error);
-    if (failure == HOLDFAST_TIMEOUT)
-        ctl_note(p->o, "the last message may or may not have been published");
     return code;
 }
 
@@ -127,52 +137,185 @@ print_result(const struct options *o, const struct holdfast_publish_result *resu
 }
 
 static enum ctl_exit
-publish_body(struct pub *p, struct slice body)
+fail_interrupted(const struct pub *p)
 {
-    struct holdfast_publication m = publication_of(p->o, body);
-    struct holdfast_publish_result result = {.id = ""};
-    m.deliver_at_ms = p->at_ms;
-    m.attributes = p->attributes;
-    m.attribute_count = p->attribute_tree.count;
+    return ctl_fail(p->o, CTL_FAILED, "interrupted by a signal");
+}
+
+/* --- Groups of messages --- */
+
+static enum ctl_exit
+add_to_group(struct pub *p, struct slice body)
+{
     if (!p->o->is_binary && !utf8_is_valid(body))
         return ctl_fail(p->o, CTL_USAGE, "the body is not UTF-8 text: use --binary");
-    enum ctl_exit code = p->o->state->is_client ? send_to_library(p, &m, &result)
-                                                : send_to_socket(p->o, &m, &result);
+    struct holdfast_publication *m = &p->group->messages[p->group->count++];
+    *m = publication_of(p->o, body);
+    m->deliver_at_ms = p->at_ms;
+    m->attributes = p->attributes;
+    m->attribute_count = p->attribute_tree.count;
+    return CTL_DONE;
+}
+
+/* Publishes the group and prints the confirmed ids. Empties the group unless a message has failed. */
+static enum ctl_exit
+send_group(struct pub *p)
+{
+    struct group *g = p->group;
+    struct holdfast_error error = {.code = 0};
+    enum ctl_exit code = CTL_DONE;
+    if (g->count == 0)
+        return CTL_DONE;
+    if (p->o->state->is_client) {
+        (void)publisher_send_many(p->library.client, p->o->queue, g->messages, g->count,
+                                  g->outcomes, g->is_uncertain, &error);
+    } else {
+        g->outcomes[0] = (struct holdfast_outcome){.result.id = ""};
+        code = send_to_socket(p->o, g->messages, &g->outcomes[0].result, g->is_uncertain);
+        g->outcomes[0].error.code = code != CTL_DONE;
+    }
+    for (size_t i = 0; i < g->count; i++)
+        if (g->outcomes[i].error.code == 0)
+            print_result(p->o, &g->outcomes[i].result);
+    if (error.code != 0)
+        code =
+            error.code == HOLDFAST_CLOSED ? fail_interrupted(p) : library_fail(&p->library, &error);
     if (code == CTL_DONE) {
-        print_result(p->o, &result);
-        p->count++;
+        p->count += g->count;
+        g->count = 0;
     }
     return code;
 }
 
-/* Publishes each line of standard input. Reports the number of a failed line, so that
- * the user can resume there. */
+static enum ctl_exit
+publish_body(struct pub *p, struct slice body)
+{
+    enum ctl_exit code = add_to_group(p, body);
+    if (code == CTL_DONE && (code = send_group(p)) != CTL_DONE && p->group->is_uncertain[0])
+        ctl_note(p->o, "the last message may or may not have been published");
+    return code;
+}
+
+/* --- Standard input --- */
+
+/* Returns the fate of a line, which counts from 1, after the command has failed. */
+static enum fate
+fate_of(const struct pub *p, uint64_t line)
+{
+    if (line <= p->count)
+        return FATE_STORED;
+    uint64_t i = line - p->count - 1;
+    if (i >= p->group->count)
+        return FATE_NOT_STORED;
+    if (p->group->outcomes[i].error.code == 0)
+        return FATE_STORED;
+    return p->group->is_uncertain[i] ? FATE_UNCERTAIN : FATE_NOT_STORED;
+}
+
+/* Reports the fate of every line in ranges, so that a script can resume. */
+static void
+report_lines(const struct pub *p)
+{
+    static const char *const names[] = {[FATE_STORED] = "stored",
+                                        [FATE_UNCERTAIN] = "may be stored",
+                                        [FATE_NOT_STORED] = "not stored"};
+    unsigned long long first = 1;
+    unsigned long long rest = p->count + p->group->count + 1; /* No line from here on is stored. */
+    while (fate_of(p, rest - 1) == FATE_NOT_STORED)
+        rest--;
+    unsigned long long failed = p->count + 1;
+    while (fate_of(p, failed) == FATE_STORED)
+        failed++;
+    if (rest <= failed + 1) /* Otherwise a resumption at this line could repeat later ones. */
+        ctl_note(p->o, "line %llu was not confirmed%s", failed,
+                 failed > 1 ? "; all earlier lines were confirmed" : "");
+    for (unsigned long long last = p->count > 0 ? p->count : 1; last < rest; last++) {
+        if (fate_of(p, last + 1) == fate_of(p, last))
+            continue;
+        ctl_note(p->o, "lines %llu-%llu: %s", first, last, names[fate_of(p, last)]);
+        first = last + 1;
+    }
+    ctl_note(p->o, "lines %llu-end: %s", rest, names[FATE_NOT_STORED]);
+}
+
+/* Adds a line, with its line break if it has one, to the group. Sends the group if that is due. */
+static enum ctl_exit
+publish_line(struct pub *p, struct slice line)
+{
+    const struct options *o = p->o;
+    bool has_break = line.data[line.size - 1] == '\n';
+    bool has_nul = !o->is_binary && !text_file_trim_line(&line, p->count + p->group->count == 0);
+    line.size -= o->is_binary && has_break;
+    if (!has_break && line.size == 0)
+        return CTL_DONE; /* An empty file may still have a byte order mark. */
+    enum ctl_exit code = CTL_DONE;
+    if (has_nul || (!o->is_binary && !utf8_is_valid(line)))
+        code = send_group(p); /* The lines before an invalid one are published. */
+    if (code == CTL_DONE && has_nul)
+        code = ctl_fail(o, CTL_USAGE, "the line " TEXT_FILE_NUL_RULE ", or use --binary");
+    if (code == CTL_DONE)
+        code = add_to_group(p, line);
+    /* No line is sent behind one that may be too large for the queue. */
+    bool is_longest = line.size > p->longest_bytes;
+    if (is_longest)
+        p->longest_bytes = line.size;
+    if (code == CTL_DONE && (is_longest || p->group->count == GROUP_LINES || !o->state->is_client))
+        code = send_group(p);
+    return code;
+}
+
+/* Publishes the complete lines of `text` and removes them. At the end of the input, the rest counts
+ * as a line. The first `searched` bytes have no line break. */
+static enum ctl_exit
+publish_text(struct pub *p, struct bytes *text, size_t searched, bool is_end)
+{
+    enum ctl_exit code = CTL_DONE;
+    size_t at = 0;
+    while (code == CTL_DONE && at < text->size && !interrupt_is_pending()) {
+        const uint8_t *end = memchr(text->data + searched, '\n', text->size - searched);
+        if (end == NULL && !is_end)
+            break;
+        searched = end != NULL ? (size_t)(end + 1 - text->data) : text->size;
+        code = publish_line(p, slice_of(text->data + at, searched - at));
+        at = searched;
+    }
+    if (code == CTL_DONE)
+        code = send_group(p);
+    text->size -= at;
+    memmove(text->data, text->data + at, text->size);
+    return code;
+}
+
 static enum ctl_exit
 publish_lines(struct pub *p)
 {
-    char *line = NULL;
-    size_t capacity = 0;
-    ssize_t size;
+    struct bytes text = {0};
     enum ctl_exit code = CTL_DONE;
-    while (code == CTL_DONE && (size = getline(&line, &capacity, stdin)) > 0 && !ferror(stdin)) {
-        struct slice body = slice_of(line, (size_t)size);
-        bool has_break = line[size - 1] == '\n';
-        if (p->o->is_binary)
-            body.size -= has_break;
-        else if (!text_file_trim_line(&body, p->count == 0))
-            code = ctl_fail(p->o, CTL_USAGE, "the line " TEXT_FILE_NUL_RULE ", or use --binary");
-        /* An empty file may still have a byte order mark. */
-        if (code == CTL_DONE && (has_break || body.size > 0))
-            code = publish_body(p, body);
+    bool ignores_hangup = signal(SIGHUP, SIG_IGN) == SIG_IGN; /* As under nohup. */
+    interrupt_set_client(p->library.client);
+    interrupt_catch();
+    if (ignores_hangup)
+        (void)signal(SIGHUP, SIG_IGN);
+    for (ssize_t got = 1; code == CTL_DONE && got != 0 && !interrupt_is_pending();) {
+        size_t searched = text.size;
+        bytes_reserve(&text, READ_BYTES);
+        if ((got = read(STDIN_FILENO, text.data + text.size, READ_BYTES)) >= 0) {
+            text.size += (size_t)got;
+            code = publish_text(p, &text, searched, got == 0);
+        } else if (errno != EINTR) {
+            code = ctl_fail(p->o, CTL_FAILED, "standard input: %s", strerror(errno));
+        }
     }
-    if (code == CTL_DONE && !feof(stdin))
-        code = ctl_fail(p->o, CTL_FAILED, "standard input: %s", strerror(errno));
-    free(line);
+    interrupt_set_client(NULL);
+    bytes_fini(&text);
+    if (code == CTL_DONE && interrupt_is_pending())
+        code = fail_interrupted(p);
     if (code != CTL_DONE)
-        ctl_note(p->o, "line %llu was not confirmed%s", (unsigned long long)p->count + 1,
-                 p->count > 0 ? "; all earlier lines were confirmed" : "");
+        report_lines(p);
     return code;
 }
+
+/* --- The command --- */
 
 /* Contacts the server, so that the command fails before it reads any input. */
 static enum ctl_exit
@@ -254,6 +397,7 @@ publish_all(const struct options *o, char **argv)
                         "invalid time '%.64s': --at takes a date that exists and a time with a "
                         "zone, such as 2027-11-09T10:00Z. For a duration, use --delay",
                         o->at);
+    p.group = mem_calloc(1, sizeof *p.group);
     enum ctl_exit code = read_attributes(&p);
     if (code == CTL_DONE)
         code = open_transport(&p);
@@ -263,6 +407,7 @@ publish_all(const struct options *o, char **argv)
         for (uint64_t i = 0; i < count && code == CTL_DONE; i++)
             code = publish_body(&p, slice_from_text(argv[0]));
     (void)holdfast_close(p.library.client, NULL); /* No publishes are pending. */
+    mem_free(p.group);
     mem_free(p.attributes);
     json_tree_fini(&p.attribute_tree);
     return code;
