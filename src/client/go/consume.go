@@ -25,6 +25,8 @@ type BatchHandler func(ctx context.Context, messages []*Message) error
 type ConsumeOptions struct {
 	// Concurrency is the maximum number of concurrent handler calls. The default is 1.
 	Concurrency int
+	// Prefetch is the number of further messages that may wait in the consumer for a free handler. The default is 0.
+	Prefetch int
 	// Timeout is the time after which a handler is cancelled and its message is retried. The default is no limit.
 	Timeout time.Duration
 	// If ManualAck is true, returning nil does not acknowledge. A message counts towards Concurrency until it is
@@ -67,7 +69,7 @@ func (q *Queue) consume(ctx context.Context, handler BatchHandler, options Batch
 	if err := q.target.check(); err != nil {
 		return err
 	}
-	if min(options.Concurrency, options.MaxSize) < 0 || min(options.Timeout, options.MaxWait) < 0 {
+	if min(options.Concurrency, options.Prefetch, options.MaxSize) < 0 || min(options.Timeout, options.MaxWait) < 0 {
 		return errorf(CodeInvalid, "the options of a consumer must not be negative")
 	}
 	if err := q.client.config.load(); err != nil {

@@ -23,9 +23,10 @@ type call struct {
 //
 // A consumer has Concurrency slots. A call occupies one slot until the handler has returned and its messages are
 // settled. That also applies after the call was cancelled, because a goroutine cannot be interrupted. The consumer's
-// capacity, which is the server's limit of in-flight messages, covers only the unsettled messages and the free slots.
-// The rest of a partial batch can be in transit when that batch starts. Those messages wait for the next call, because
-// later ones could overtake them if they were returned. A handler for single messages is a batch handler with size 1.
+// capacity, which is the server's limit of in-flight messages, covers only the unsettled messages, the free slots and
+// Prefetch. The rest of a partial batch can be in transit when that batch starts. Those messages wait for the next call,
+// because later ones could overtake them if they were returned. A handler for single messages is a batch handler with
+// size 1.
 type consumer struct {
 	config     *config
 	queue      target
@@ -42,7 +43,7 @@ type consumer struct {
 
 	calls      map[*call]struct{}
 	unsettled  int         // the number of unsettled messages in all calls
-	waiting    []*delivery // the deliveries of the next batch
+	waiting    []*delivery // the deliveries of the next batch, and the prefetched ones
 	batchTimer *time.Timer
 	isBatchDue bool // the batch timer has fired, and waiting is not empty
 	graceTimer *time.Timer
@@ -114,7 +115,20 @@ func (c *consumer) capacity() int {
 	if c.isStopping || c.isOverrun {
 		return 0
 	}
-	return c.unsettled + (c.options.Concurrency-len(c.calls))*c.options.MaxSize
+	return c.unsettled + (c.options.Concurrency-len(c.calls))*c.options.MaxSize + c.prefetch()
+}
+
+// prefetch returns the number of messages that may wait for a slot. That is 0 if all calls are cancelled and may be hung.
+func (c *consumer) prefetch() int {
+	if c.options.Prefetch == 0 || len(c.calls) < c.options.Concurrency {
+		return c.options.Prefetch
+	}
+	for call := range c.calls {
+		if call.ctx.Err() == nil {
+			return c.options.Prefetch
+		}
+	}
+	return 0
 }
 
 func (c *consumer) onDelivery(d *delivery) {
@@ -130,7 +144,8 @@ func (c *consumer) dispatch() {
 	if len(c.waiting) == 0 {
 		return
 	}
-	c.isOverrun = c.isOverrun || (len(c.calls) == c.options.Concurrency && len(c.waiting) > c.unusedRoom())
+	excess := len(c.waiting) - c.prefetch()
+	c.isOverrun = c.isOverrun || (len(c.calls) == c.options.Concurrency && excess > 0 && excess > c.unusedRoom())
 	if c.isStopping || c.isOverrun {
 		c.returnWaiting()
 	} else if c.batchTimer == nil {

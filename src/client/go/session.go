@@ -74,6 +74,7 @@ type session struct {
 	isFlushScheduled bool
 	isClosing        bool
 	awaitsReply      bool // true during a login or a logout, when the session may have unknown messages in flight
+	isLoggingOut     bool // only the reply to the logout confirms that the acks have reached the disks
 	closeTimer       *time.Timer
 }
 
@@ -122,6 +123,8 @@ func (s *session) close() {
 	s.closeTimer = s.after(s.config.CloseTimeout, func() {
 		if count := len(s.inFlight); count > 0 {
 			s.stop(errorf(CodeTimeout, "queue %q: %d unconfirmed messages may be delivered again", s.queue, count))
+		} else if s.isLoggingOut {
+			s.stop(errorf(CodeTimeout, "queue %q: the latest unconfirmed messages may be delivered again", s.queue))
 		} else {
 			s.stop(errStopped)
 		}
@@ -132,7 +135,7 @@ func (s *session) close() {
 func (s *session) login() fields {
 	s.awaitsReply = true
 	s.offered = s.owner.capacity()
-	login := fields{"role": "subscriber", "capacity": s.offered}
+	login := fields{"role": "subscriber", "capacity": s.offered, "unconfirmedacks": true}
 	if s.id != "" {
 		login["sessionid"], login["replay"] = s.id, true
 	}
@@ -162,7 +165,7 @@ func (s *session) loggedIn(conn *connection, reply *frame) {
 }
 
 func (s *session) lost(err *Error) {
-	s.conn, s.awaitsReply = nil, false
+	s.conn, s.awaitsReply, s.isLoggingOut = nil, false, false
 	if err.Code == codeCannotResume {
 		// The server may not have noticed yet that the old connection is closed, so the resume is retried for a while.
 		// The server does not save a session that never received a message, so such a session is abandoned at once.
@@ -295,7 +298,7 @@ func (s *session) flush() {
 	}
 	if s.isClosing && s.repliesBeforeLogout == 0 {
 		s.conn.request(encode(fields{"logout": true}), func(*frame) { s.stop(errStopped) })
-		s.conn, s.awaitsReply = nil, true
+		s.conn, s.awaitsReply, s.isLoggingOut = nil, true, true
 	}
 }
 

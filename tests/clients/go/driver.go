@@ -335,7 +335,10 @@ func handleBatch(_ context.Context, messages []*holdfast.Message) (err error) {
 }
 
 func consumeOne(ctx context.Context, queue *holdfast.Queue) error {
-	options := holdfast.ConsumeOptions{Concurrency: number("concurrency"), Timeout: seconds("timeout"), ManualAck: args["manual"] != ""}
+	options := holdfast.ConsumeOptions{
+		Concurrency: number("concurrency"), Prefetch: number("prefetch"),
+		Timeout: seconds("timeout"), ManualAck: args["manual"] != "",
+	}
 	if args["batch"] != "" {
 		batch := holdfast.BatchOptions{ConsumeOptions: options, MaxSize: number("batch"), MaxWait: seconds("batch-wait")}
 		return queue.ConsumeBatch(ctx, handleBatch, batch)
