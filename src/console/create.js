@@ -52,12 +52,13 @@ export function openNewSubscriptionDialog(topic) {
 
 /** Returns a delete button that requires confirmation. contents describes what a topic or exchange loses. */
 export function deleteButton(kind, name, contents) {
-  function ask({ messages, lag, exchange_delayed: delayed }, answer, outdated) {
+  function ask({ messages, lag, exchange_delayed: delayed, sources_note: sources }, answer, outdated) {
     // A busy queue could never be deleted if the second question also excluded new messages.
     const force = outdated === "messages";
     confirmAction({
       title: `Delete the ${kind} ${name}?`,
       text: [
+        sources && h("b", `${sources} `),
         kind === "topic" && "Its subscribed queues remain, but lose their lag. ",
         kind === "exchange"
           ? "Its bound queues remain. "

@@ -8,7 +8,7 @@ import { amount, buttonRow, button, confirmAction, filterField, head, table } fr
 import { countAndAsk } from "./question.js";
 import { action, refresh, showToast } from "./screen.js";
 import { openFindJobDialog } from "./search.js";
-import { openMoveDialog } from "./transfer.js";
+import { matchFilter, openMoveDialog } from "./transfer.js";
 
 const PAGE_SIZE = 12;
 
@@ -62,6 +62,21 @@ function promoteAllButton(queue, state) {
   }
   const open = action(() => countAndAsk("msg/promote", { queue, all: true, filter: `state=${state}` }, ask));
   return button("Promote all", open);
+}
+
+/** Returns the button that deletes the waiting, retrying and delayed messages which contain a text. */
+function deleteMatchesButton(queue, match) {
+  function ask({ purged: total }, answer) {
+    if (total === 0) return showToast("No waiting, retrying or delayed message contains this text.");
+    confirmAction({
+      title: `Delete ${count(total, "message")} from ${queue}?`,
+      text: `This deletes the waiting, retrying and delayed messages that contain "${match}". Newer messages, in-flight messages and dead letters remain.`,
+      verb: `Delete ${number(total)}`,
+      work: async () => `Deleted ${number((await answer()).purged)}.`,
+    });
+  }
+  const open = action(() => countAndAsk("msg/purge", { queue, filter: matchFilter(match) }, ask));
+  return button("Delete the matches", open);
 }
 
 export function messageList(name) {
@@ -136,7 +151,7 @@ export function messageList(name) {
     return h(
       "p.quick",
       (state === "dead" || held) && matchButtons(name, match, held ?? group ?? forwarded),
-      mayMove && button("Move the matches", () => openMoveDialog(name, { match })),
+      mayMove && [button("Move the matches", () => openMoveDialog(name, { match })), deleteMatchesButton(name, match)],
     );
   }
 
@@ -166,7 +181,9 @@ export function messageList(name) {
         "div.tabs",
         { role: "group", "aria-label": "Message state" },
         Object.entries(STATE_LABELS).map(tab),
-        filterField("Id, key, header or text", query.match, (text) => change({ match: text, isTyped: text !== "" })),
+        filterField("Id, key, header or text", query.match, (text) =>
+          change({ match: text.trim(), isTyped: text.trim() !== "" }),
+        ),
         button("Find a job", () => openFindJobDialog(name)),
       ),
       match && messages.length > 0 && buttonsForMatches(queue, shown, held),
@@ -185,7 +202,7 @@ export function messageList(name) {
             kind: column.kind && messages.some(({ text }) => text) ? `cut mid ${column.kind}` : "cut mid",
             cell: (message) => column.cell(message, queue),
           },
-          { title: "Body", kind: "cut body", cell: preview },
+          { title: "Body", kind: "cut body", cell: (message) => preview(message, Boolean(match)) },
           // Forwarding resets the count.
           !messages.some(({ origin }) => origin) && {
             title: "Deliveries",

@@ -146,7 +146,7 @@ export function selectField(label, attributes, choices, chosen) {
 
 export function filterField(label, value, onchange) {
   const oninput = (event) => onchange(event.target.value);
-  return h("input.filter", { type: "search", placeholder: label, "aria-label": label, maxlength: 120, value, oninput });
+  return h("input.filter", { type: "search", placeholder: label, "aria-label": label, maxlength: 255, value, oninput });
 }
 
 /** Returns the label of a form's field in quotes, or undefined if the form has no field with this name. */

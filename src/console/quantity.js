@@ -1,5 +1,6 @@
 // Converts a number, size or duration that is typed as the console prints it to the stricter syntax of the server.
 
+/** @type {Record<string, number>} */
 const SIZE_UNITS = {
   B: 1,
   KiB: 2 ** 10,

@@ -11,7 +11,7 @@
 #define BY_KEY_HASH  2   /* The hash of the queues that forward by key. All other hashes are odd. */
 #define UPSTREAM_MAX 256 /* The topics that a search for the senders of a queue examines. */
 
-#define FORWARDERS_MAX  4096 /* The forwarders that a search for delayed messages visits. */
+#define FORWARDERS_MAX  4096 /* The forwarders that a search visits. */
 #define QUICK_EMPTY_MAX 16   /* The empty delay queues that a quick search examines. */
 #define SKIP_STEPS      2    /* The cost of passing a forwarder. */
 
@@ -336,6 +336,72 @@ senders_next_dead_source(const struct state *s, const struct queue *to, const st
     return node == NULL || compare_dead_target(&to->number, node) != 0
                ? NULL
                : CONTAINER_OF(node, struct queue, in_dead_sources);
+}
+
+struct source_search {
+    const struct queue *target;
+    const struct queue **found;
+    size_t count, max;
+    uint32_t visited;
+};
+
+/* Counts a visit. Returns false if the search must end. */
+static bool
+may_visit(struct source_search *d)
+{
+    d->target->state->work_steps += WORK_VISIT_STEPS;
+    return d->count < d->max && d->visited++ < FORWARDERS_MAX;
+}
+
+static void
+add_dead_source(struct source_search *d, const struct queue *from)
+{
+    if (from == NULL || from == d->target || from->topic != NULL ||
+        from->purpose == PURPOSE_HOLDING)
+        return;
+    for (size_t i = 0; i < d->count; i++)
+        if (d->found[i] == from)
+            return;
+    d->found[d->count++] = from;
+}
+
+/* Adds the queues that forward to `to`. `bindings` is as in add_delay_queues(). */
+static void
+add_forwarders(struct source_search *d, const struct queue *to, struct slice bindings)
+{
+    const struct queue *from = NULL;
+    while ((from = senders_next_forwarder(to->state, to, from)) != NULL && may_visit(d))
+        if (bindings.size == 0 || may_forward_through(from, bindings))
+            add_dead_source(d, from);
+}
+
+size_t
+senders_list_dead_sources(const struct state *s,
+                          const struct queue *q,
+                          size_t max,
+                          const struct queue **ret_queues)
+{
+    struct source_search d = {.target = q, .found = ret_queues, .max = max};
+    struct upstream u = {.count = 1, .all = {q}};
+    const struct queue *from = NULL;
+    const struct subscription *sub = NULL;
+    while ((from = senders_next_dead_source(s, q, from)) != NULL && may_visit(&d))
+        add_dead_source(&d, from);
+    while ((sub = subscription_next_with_fallback(s, slice_from_text(q->name), sub)) != NULL &&
+           may_visit(&d))
+        add_dead_source(&d, sub->queue);
+    add_forwarders(&d, q, (struct slice){0});
+    for (uint32_t i = 0; i < u.count; i++) {
+        for (sub = subscription_first_of(s, slice_from_text(u.all[i]->name));
+             sub != NULL && may_visit(&d); sub = subscription_next_of(sub)) {
+            add_forwarders(&d, sub->topic, key_bindings(sub, sub->fields.options.filter));
+            (void)add_upstream(&u, sub->topic);
+        }
+    }
+    for (from = NULL; (from = senders_next_by_key(s, from)) != NULL && may_visit(&d);)
+        if (senders_may_forward_by_key(s, from, q))
+            add_dead_source(&d, from);
+    return d.count;
 }
 
 bool

@@ -40,6 +40,14 @@ senders_may_forward_by_key(const struct state *s, const struct queue *from, cons
  * topics. Also returns true if too many topics lead to q to check them all. Leader only. */
 bool senders_have_dead_letters_for(const struct state *s, const struct queue *q);
 
+/* Stores up to `max` of those queues in ret_queues, each once, and returns their number. q can also be
+ * an exchange. The search is bounded, and compares only a dead-letter routing key with the bindings of
+ * its exchange. Leader only. */
+size_t senders_list_dead_sources(const struct state *s,
+                                 const struct queue *q,
+                                 size_t max,
+                                 const struct queue **ret_queues);
+
 /* Returns the number of delayed messages that may reach the queue or exchange q. They wait in the
  * holding queues (queue/topic/holding.h) of q and of the exchanges that lead to it, or have a time to
  * live in another queue that forwards towards q. No message is routed: only a dead-letter routing key

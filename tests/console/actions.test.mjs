@@ -2,6 +2,7 @@
 // one tab.
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, it } from "node:test";
+import { closeAll, connect, openChannel } from "../e2e/amqp091/support.mjs";
 import { Cluster, until } from "../e2e/lib/harness.mjs";
 import { DESKTOP, Tab, launch } from "./browser.mjs";
 import { Queue } from "./clients.mjs";
@@ -52,6 +53,9 @@ async function isRefused(verb, error) {
   await tab.dialog.getByRole("alert").waitFor();
 }
 
+/** @type {(vhost?: string) => Promise<any>} */
+const channelIn = async (vhost = "/") => openChannel(await connect(cluster.info.nodes[0].amqp, { vhost }));
+
 before(async () => {
   cluster = await Cluster.up({ nodes: 1 });
   browser = await launch();
@@ -63,6 +67,7 @@ before(async () => {
 afterEach(() => assert.deepEqual(tab.errors.splice(0), []));
 
 after(async () => {
+  await closeAll();
   await browser?.close();
   cluster?.down();
 });
@@ -146,7 +151,7 @@ describe("a dialog", () => {
     await tab.visit(`queue/${cluster.info.queue}`, "Set up");
     for (const opener of ["Send a test message", "Bind to a topic", "Connect"]) {
       await tab.click(opener);
-      await tab.sees(/Cancel|Save this program/);
+      await tab.sees(/Cancel|this program/);
       assert.equal(await tab.dialog.evaluate((dialog) => dialog.scrollTop), 0, opener);
       await tab.answer(/^(Cancel|Close)$/);
     }
@@ -163,6 +168,48 @@ describe("a dialog", () => {
     await tab.fill({ Name: "often", Interval: "soon" });
     await isRefused("Create", `Invalid interval 'soon': "Interval" takes`);
     await tab.answer("Cancel");
+  });
+
+  it("names the queues that use a dead-letter queue or exchange before it deletes that", async () => {
+    const channel = await channelIn();
+    await channel.assertQueue("graveyard");
+    await channel.assertExchange("undertaker", "direct");
+    await channel.bindQueue("graveyard", "undertaker", "dead");
+    const via = (deadLetterExchange, deadLetterRoutingKey) => ({ deadLetterExchange, deadLetterRoutingKey });
+    newQueue("by-setting", "dead-letter-queue=graveyard");
+    await channel.assertQueue("by-name", via("", "graveyard"));
+    await channel.assertQueue("by-exchange", via("undertaker", "dead"));
+    await channel.assertQueue("elsewhere", via("undertaker", "other"));
+    for (const [path, sources] of Object.entries({
+      "queue/graveyard": "by-setting, by-name, by-exchange",
+      "topic/undertaker": "by-exchange, elsewhere",
+    })) {
+      await tab.visit(path, "Delete this");
+      await tab.click(/^Delete this/);
+      await tab.sees(`It receives the dead letters of ${sources}.`);
+      await tab.answer("Cancel");
+    }
+  });
+
+  it("deletes only the counted matches, and says what a move to a full queue waits for", async () => {
+    const [queue, full] = [newQueue("mixed"), newQueue("full", "max-messages=1")];
+    await queue.publish(5, (n) => ({ body: n < 3 ? "spam, eggs" : "ham" }));
+    await tab.visit("queue/mixed", "Waiting 5");
+    await tab.fill({ "Id, key": " spam, eggs " });
+    await tab.click("Delete the matches");
+    await tab.sees("Delete 3 messages from mixed?");
+    await queue.publish(1, () => ({ body: "spam, eggs again" }));
+    await tab.answer("Delete 3");
+    const bodies = ctl("msg", "search", "mixed").messages.map(({ body }) => body);
+    assert.deepEqual(bodies, ["ham", "ham", "spam, eggs again"]);
+
+    await tab.click("Move to another queue");
+    await tab.fill({ Destination: "full" });
+    await tab.click("Count the messages");
+    await tab.answer("Move 3");
+    await tab.sees(/1 of at most 3 .* Waiting for a consumer or a higher limit: the destination queue is full/);
+    ctl("queue", "set", "full", "max-messages=3");
+    await until(() => full.show().messages === 3);
   });
 });
 
@@ -313,5 +360,27 @@ describe("a test message", () => {
     await tab.answer("Close");
     const [{ durability, key }] = ctl("msg", "search", "ordinary", "--state", "delayed").messages;
     assert.deepEqual([durability, key], [2, "ada@example.org"]);
+  });
+
+  it("is not reported as accepted if it is a duplicate or unroutable", async () => {
+    const queue = newQueue("unique", "content-dedup=yes");
+    await queue.publish(1, () => ({ body: "twin" }));
+    await tab.visit("queue/unique", "Set up");
+    await tab.click("Send a test message");
+    await tab.fill({ Body: "twin" });
+    await isRefused("Send", "Nothing was sent, because this is a duplicate");
+    await tab.answer("Cancel");
+
+    const channel = await channelIn();
+    await channel.assertExchange("signpost", "direct");
+    await channel.bindQueue("unique", "signpost", "known");
+    await tab.visit("topic/signpost", "Bindings");
+    await tab.click("Send a test message");
+    await tab.fill({ "Routing key": "unknown" });
+    await isRefused("Send", "The message was unroutable");
+    await tab.fill({ "Routing key": "known" });
+    await tab.answer("Send");
+    await tab.sees("Accepted as");
+    assert.equal(queue.show().messages, 2);
   });
 });

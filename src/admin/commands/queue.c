@@ -358,6 +358,7 @@ command_reply_delete(struct command *command, const struct queue *q, enum queue_
         json_put_string(&w, "name", name);
         json_put_bool(&w, "dry_run", true);
         command_put_as_of(&w, &as_of);
+        command_put_dead_sources(command, &w, q);
         batch = broker_barrier(b);
     }
     json_object_end(&w);

@@ -37,6 +37,7 @@
 #define STEPS_A_SECOND    10
 #define COMMIT_RETRY_MS   2
 #define CAPACITY_RETRY_MS 100
+#define STALL_REPORT_MS   1000
 
 struct task_runner {
     struct timer timer;
@@ -54,6 +55,7 @@ struct task_runner {
      * commit. */
     uint64_t batch;
     uint64_t progress_ms; /* The monotonic time of the last progress. */
+    unsigned obstacle;    /* The error that the latest step has met, or 0. */
     /* True if a message was skipped because its destination queue is unknown or
      * deleted. */
     bool has_strays;
@@ -548,9 +550,18 @@ add_step(struct broker *b,
 const char *
 broker_task_waits_for(const struct broker *b, const struct queue *q, const struct queue_task *task)
 {
-    if (!b->is_leading || task->state != TASK_RUNNING || !task_is_replay(task->kind))
+    if (!b->is_leading || task->state != TASK_RUNNING || task->kind == TASK_IMPORT)
         return NULL;
-    return backfill_waits_for(b, &leader_queue_use(q)->task_runners[task->kind]->backfill);
+    const struct task_runner *task_runner = leader_queue_use(q)->task_runners[task->kind];
+    if (task_is_replay(task->kind))
+        return backfill_waits_for(b, &task_runner->backfill);
+    if (task_runner == NULL || b->clock.mono_ms < task_runner->progress_ms + STALL_REPORT_MS)
+        return NULL;
+    if (task_runner->obstacle == FAILURE_TARGET_FULL)
+        return "a consumer or a higher limit: the destination queue is full";
+    return task_runner->obstacle == FAILURE_MOVING
+               ? "the destination queue, which is moving or being restored"
+               : NULL;
 }
 
 static void
@@ -598,6 +609,7 @@ move_step(struct broker *b, struct task_runner *task_runner)
         end_due_delays(b, task_runner->lq);
     bool is_done = walk(&step) || (task.max != 0 && step.moved == left);
     task_runner->unlogged += step.moved - step.logged;
+    task_runner->obstacle = step.error;
     if (step.logged > 0)
         add_step(b, task_runner, &task, &step);
     bytes_fini(&step.chosen);

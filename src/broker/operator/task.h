@@ -87,7 +87,7 @@ broker_cancel_task(struct broker *b, const struct queue *q, const struct uuid *i
  * broker_barrier(). */
 enum status broker_promote(struct broker *b, struct message *m);
 
-/* If `task` is a running replay that has made no progress for at least a second,
+/* If `task` is running and has made no progress for at least a second,
  * returns a static text that names what it waits for. Returns NULL otherwise, or if the
  * cause is unknown. */
 const char *

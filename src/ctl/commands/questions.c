@@ -1,5 +1,6 @@
 /* Words the questions that count messages before a purge or deletion. */
 #include "base/text/plural.h"
+#include "base/text/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/handlers.h"
 
@@ -43,6 +44,9 @@ ctl_delete_question(const struct options *o, const struct json_object *dry, stru
         return;
     unsigned long long count = reply_u64(dry, "messages") + reply_u64(dry, "lag");
     unsigned long long delayed = reply_u64(dry, "exchange_delayed");
+    const struct slice sources = reply_text(dry, "sources_note");
+    if (sources.size > 0 && json_unescape(sources, out) == ST_OK)
+        bytes_put_u8(out, ' ');
     bytes_printf(out, "Delete the %s ", o->state->command->noun);
     bytes_put_slice(out, reply_text(dry, "name"));
     bytes_printf(out, " with %llu message%s", count, plural(count));
