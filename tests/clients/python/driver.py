@@ -251,7 +251,7 @@ def handle_batch(messages: list[Message]) -> None:
 
 
 def consume(client: holdfast.Client) -> None:
-    options = numbers("concurrency", "timeout")
+    options = numbers("concurrency", "prefetch", "timeout")
     for option, handle_of in (("forward", client.queue), ("announce", client.topic)):
         if option in args:
             destinations[option] = handle_of(args[option])

@@ -150,6 +150,7 @@ class AsyncQueue(AsyncTopic):
         handler: Callable[[Message], object],
         *,
         concurrency: int = 1,
+        prefetch: int = 0,
         timeout: float | None = None,
         manual_ack: bool = False,
     ) -> AsyncConsumer:
@@ -160,11 +161,14 @@ class AsyncQueue(AsyncTopic):
         task, and a plain function runs in a thread.
 
         concurrency  The maximum number of handlers that run at the same time.
+        prefetch     The number of further messages that may wait in the consumer for a free handler.
         timeout      The time after which a handler is cancelled and its message is retried. The default is unlimited.
         manual_ack   If True, returning does not acknowledge. The message occupies its slot until the application calls
                      its ack(), retry() or reject(), or until the timeout ends.
         """
-        return await self._client._consume(self.name, ConsumerOptions(handler, concurrency, timeout, manual_ack))
+        return await self._client._consume(
+            self.name, ConsumerOptions(handler, concurrency, prefetch, timeout, manual_ack)
+        )
 
     async def consume_batch(
         self,
@@ -173,6 +177,7 @@ class AsyncQueue(AsyncTopic):
         max_size: int = 100,
         max_wait: float = 1,
         concurrency: int = 1,
+        prefetch: int = 0,
         timeout: float | None = None,
         manual_ack: bool = False,
     ) -> AsyncConsumer:
@@ -180,9 +185,9 @@ class AsyncQueue(AsyncTopic):
 
         A batch starts when it has max_size messages, or when its first message has waited for max_wait seconds. The
         handler's result applies to the messages that it has not settled individually. The product of concurrency and
-        max_size must not exceed 1024.
+        max_size, plus prefetch, must not exceed 1024.
         """
-        options = ConsumerOptions(handler, concurrency, timeout, manual_ack, True, max_size, max_wait)
+        options = ConsumerOptions(handler, concurrency, prefetch, timeout, manual_ack, True, max_size, max_wait)
         return await self._client._consume(self.name, options)
 
     async def get_job(self, job_id: str) -> Job | None:

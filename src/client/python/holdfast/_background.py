@@ -21,7 +21,7 @@ from typing import TypeVar
 
 from ._async import AsyncClient, check_not_in_handler
 from ._errors import Code, HoldfastError, UsageError
-from ._gevent import check_no_eventlet, new_event, note_application_thread, original, start_os_thread
+from ._gevent import check_no_eventlet, new_event, new_single_event, note_application_thread, original, start_os_thread
 from ._logging import logger
 from ._options import Options
 from ._threads import call_on_loop, running_loop
@@ -80,15 +80,21 @@ class Background:
         """Awaits function(client) on the event loop with the caller's context variables, and returns its result."""
         self._check_thread()
         note_application_thread()
-        tasks: list[asyncio.Task[T]] = []  # has the task as soon as the event loop has started it
-        finished = new_event()
+        tasks: list[asyncio.Task[None]] = []  # has the task as soon as the event loop has started it
+        results: list[T] = []
+        errors: list[BaseException] = []
+        finished = new_single_event()
 
-        async def invoke() -> T:
-            return await function(self.client)
+        async def invoke() -> None:
+            try:
+                results.append(await function(self.client))
+            except Exception as error:
+                errors.append(error)
+            finally:
+                finished.set()
 
         def start() -> None:
-            tasks.append(self._loop.create_task(invoke()))
-            tasks[0].add_done_callback(lambda _: finished.set())
+            tasks.append(self._loop.create_task(invoke(), eager_start=True))
 
         try:
             call_on_loop(self._loop, start)
@@ -99,9 +105,9 @@ class Background:
         except BaseException:  # the wait was interrupted, for example by Ctrl-C or gevent.Timeout
             call_on_loop(self._loop, lambda: [task.cancel() for task in tasks])
             raise
-        if not tasks or not tasks[0].done() or tasks[0].cancelled():
-            raise HoldfastError(Code.CLOSED, "the client is closed")
-        return tasks[0].result()
+        if not results:
+            raise errors.pop() if errors else HoldfastError(Code.CLOSED, "the client is closed")
+        return results[0]
 
     def check_can_wait_for_handlers(self) -> None:
         self._check_thread()

@@ -7,13 +7,18 @@ import socket
 import ssl
 from collections import deque
 from collections.abc import Callable, Sequence
-from contextlib import closing, suppress
+from contextlib import closing
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 from urllib.parse import urlsplit
 from weakref import WeakSet
 
-from websockets import ConnectionClosed, InvalidStatus, WebSocketException, connect
+from websockets.client import ClientProtocol
+from websockets.exceptions import InvalidStatus
+from websockets.frames import Close, Opcode
+from websockets.frames import Frame as Fragment
+from websockets.protocol import State
+from websockets.uri import parse_uri
 
 from ._batch import DELIVERIES, Frame, decode_batch
 from ._errors import Code, HoldfastError
@@ -29,8 +34,9 @@ MAX_SILENT_TICKS = 3 * TICKS_PER_HEARTBEAT
 PING_AT_WAITING_TICK = 3
 MAX_SEND_INTERVAL_SECS = 5.0
 CLOSE_CODE_TOO_LARGE = 1009
-DISABLED_FEATURES = ("compression", "max_size", "open_timeout", "ping_interval")
-SETTINGS: dict[str, Any] = {**dict.fromkeys(DISABLED_FEATURES), "logger": Logger("websockets.client")}
+READ_BYTES = 64 * 1024
+DATA_OPCODES = (Opcode.BINARY, Opcode.TEXT, Opcode.CONT)
+FRAME_LOGGER = Logger("websockets.client")
 
 T = TypeVar("T")
 
@@ -88,20 +94,20 @@ async def _dial(url: str, rotation: int) -> socket.socket:
     raise failure
 
 
-def _translate_error(url: str, error: Exception) -> HoldfastError:
+def _translate_error(url: str, error: BaseException | None) -> HoldfastError:
     if isinstance(error, ssl.SSLCertVerificationError):
         return HoldfastError(Code.CERTIFICATE, f"{url}: {error.verify_message} (check the ca option or HOLDFAST_CA)")
     if isinstance(error, InvalidStatus) and error.response.status_code == 400:
         return HoldfastError(Code.NO_SUCH_QUEUE, f"{url}: the server rejected the request with HTTP status 400")
-    if isinstance(error, ConnectionClosed):
-        if error.rcvd and error.rcvd.code == CLOSE_CODE_TOO_LARGE:
-            return HoldfastError(Code.TOO_LARGE, f"{url}: the server closed the connection for an oversized request")
-        return HoldfastError(Code.CONNECTION, f"{url}: the connection was closed")
-    return HoldfastError(Code.CONNECTION, f"{url}: {str(error) or 'the connection was closed'}")
+    return HoldfastError(Code.CONNECTION, f"{url}: {str(error or '') or 'the connection was closed'}")
 
 
-class Connection:
-    """A connection that is used once. run() opens it and returns when it has ended."""
+class Connection(asyncio.BufferedProtocol):
+    """A connection that is used once. run() opens it and returns when it has ended.
+
+    websockets only encodes and parses the frames. Its own connections would add a task and several iterations of the
+    event loop to each message, and report neither unsolicited pongs nor parts of a message.
+    """
 
     def __init__(self, url: str, path: str, may_open_slowly: bool, is_patient: bool) -> None:
         self.url = url
@@ -109,13 +115,19 @@ class Connection:
         self._was_left_early = False
         self.successes = 0  # the number of successful replies
         self.on_push: Callable[[Frame], None] = lambda frame: None
-        # This callback adds the requests that have accumulated. It runs before each write and after wake_writer().
+        self.after_read: Callable[[], None] = lambda: None  # runs after the callbacks of all messages of one read
+        # This callback adds the requests that have accumulated. It runs after wake_writer(), when the socket has space.
         self.before_write: Callable[[], None] = lambda: None
         self._path = path
         self._loop = asyncio.get_running_loop()
         self._on_replies: deque[Callable[[Any], None]] = deque()  # callbacks, in request order
-        self._outgoing: deque[str | bytes | None] = deque()  # None is a ping
-        self._has_output = asyncio.Event()
+        self._transport: asyncio.Transport | None = None
+        self._websocket: ClientProtocol  # set before the transport
+        self._on_upgrade: Callable[[], None] = lambda: None
+        self._input = memoryview(bytearray(READ_BYTES))
+        self._fragments: list[Fragment] = []  # the frames of an incomplete message
+        self._is_writer_awake = False  # before_write is scheduled, or waits for resume_writing()
+        self._is_congested = False
         self._may_open_slowly = may_open_slowly  # if False, opening has the same timeout as a request
         self._is_patient = is_patient  # if True, a request does not shorten the timeout
         self._is_open = False
@@ -128,7 +140,7 @@ class Connection:
     def request(self, text: str, on_reply: Callable[[Frame], None] = lambda reply: None) -> None:
         """Sends a request. on_reply is not called if the connection ends before the reply arrives."""
         self._on_replies.append(on_reply)
-        self._send(text)
+        self._send(self._websocket.send_text, text.encode())
 
     def request_batch(self, batch: bytes, items: Sequence[T], on_outcome: Callable[[T, Frame], None]) -> None:
         """Sends a batch that has one entry for each item, and calls on_outcome for each item in order."""
@@ -139,10 +151,12 @@ class Connection:
                 on_outcome(item, outcome)
 
         self._on_replies.append(on_reply)
-        self._send(batch)
+        self._send(self._websocket.send_binary, batch)
 
     def wake_writer(self) -> None:
-        self._has_output.set()
+        if not self._is_writer_awake:
+            self._is_writer_awake = True
+            self._loop.call_soon(self._run_writer)
 
     def keep_alive(self, consumer_timeout: float) -> None:
         """Starts to send pings often enough to prevent the queue's consumer timeout.
@@ -156,20 +170,68 @@ class Connection:
 
     async def run(self, tls: Tls, heartbeat: float, rotation: int, on_open: Callable[[], None]) -> HoldfastError:
         """Opens the connection, and returns the error with which it ends."""
-        reader = asyncio.create_task(self._read(tls, rotation, on_open))
+        opener = asyncio.create_task(self._open(tls, rotation, on_open))
         try:
             while not (await asyncio.wait([self._ended], timeout=heartbeat / TICKS_PER_HEARTBEAT))[0]:
                 self._check_silence()
             return self._ended.result()
         finally:
+            self._fail(None)  # for a cancelled call
             if self._keepalive:
                 self._keepalive.cancel()
-            reader.cancel()
-            await asyncio.wait([reader])
+            if self._transport:
+                self._transport.abort()
+            opener.cancel()
+            await asyncio.wait([opener])
 
     def needs_patient_successor(self) -> bool:
         """If a connection is left early before it has served a request, the network may just be slow."""
         return self.successes <= 1 and (self._is_patient or self._was_left_early)
+
+    # --- Callbacks of the transport ---
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = cast(asyncio.Transport, transport)
+        if self._ended.done():
+            self._transport.abort()
+        else:
+            self._websocket.send_request(self._websocket.connect())
+            self._write()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._fail(None)
+
+    def get_buffer(self, sizehint: int) -> memoryview:
+        return self._input
+
+    def buffer_updated(self, nbytes: int) -> None:
+        self._silent_ticks = self._waiting_ticks = 0
+        try:
+            self._websocket.receive_data(self._input[:nbytes].tobytes())
+            for event in self._websocket.events_received():
+                if self._ended.done():
+                    return
+                if isinstance(event, Fragment):
+                    self._on_fragment(event)
+                elif not self._websocket.handshake_exc:
+                    self._on_upgrade()
+            if self._websocket.handshake_exc or self._websocket.close_expected():
+                self._fail(self._websocket.handshake_exc)
+            self.after_read()
+        except Exception as error:
+            self._fail(error)
+
+    def pause_writing(self) -> None:
+        self._is_congested = True
+
+    def resume_writing(self) -> None:
+        self._is_congested = False
+        self._loop.call_soon(self._run_writer)
+
+    # --- Helpers ---
+
+    def _fail(self, error: BaseException | None) -> None:
+        self.end(_translate_error(self.url, error))
 
     def _check_silence(self) -> None:
         self._silent_ticks += 1
@@ -182,76 +244,61 @@ class Connection:
         elif self._is_open and (
             self._waiting_ticks == PING_AT_WAITING_TICK or self._silent_ticks % TICKS_PER_HEARTBEAT == 0
         ):
-            self._send(None)
-
-    def _end_silence(self) -> None:
-        self._silent_ticks = self._waiting_ticks = 0
-
-    def _watch_input(self, ws: Any) -> None:
-        """Makes all input end the silence. websockets reports neither unsolicited pongs nor parts of a message."""
-        parse = ws.data_received
-
-        def data_received(data: bytes) -> None:
-            self._end_silence()
-            parse(data)
-
-        ws.data_received = data_received
-        ws.transport.set_protocol(ws)  # an event loop may have cached the method
-
-    def _send(self, message: str | bytes | None) -> None:
-        self._outgoing.append(message)
-        self._has_output.set()
+            self._send(self._websocket.send_ping, b"")
 
     def _ping_if_silent(self, interval: float) -> None:
         if self._loop.time() >= self._last_sent + interval:
-            self._last_sent = self._loop.time()
-            self._send(None)
+            self._send(self._websocket.send_ping, b"")
         self._keepalive = self._loop.call_at(self._last_sent + interval, self._ping_if_silent, interval)
 
-    async def _read(self, tls: Tls, rotation: int, on_open: Callable[[], None]) -> None:
+    async def _open(self, tls: Tls, rotation: int, on_open: Callable[[], None]) -> None:
+        def on_upgrade() -> None:
+            assert self._transport
+            tls.save(self._transport.get_extra_info("ssl_object"))
+            self._is_open = True
+            on_open()
+
+        self._on_upgrade = on_upgrade
         try:
+            self._websocket = ClientProtocol(parse_uri(f"{self.url}/{self._path}"), max_size=None, logger=FRAME_LOGGER)
             sock, host = await _dial(self.url, rotation), urlsplit(self.url).hostname
-            ws = await connect(f"{self.url}/{self._path}", sock=sock, ssl=tls.context, server_hostname=host, **SETTINGS)
-            writer = asyncio.create_task(self._write(ws))
-            try:
-                tls.save(ws.transport.get_extra_info("ssl_object"))
-                self._is_open = True
-                self._end_silence()
-                self._watch_input(ws)
-                on_open()
-                while (message := await ws.recv()) and not self._ended.done():
-                    self._receive(message)
-            finally:
-                writer.cancel()
-                if not ws.transport.is_closing():
-                    ws.transport.abort()
+            await self._loop.create_connection(lambda: self, sock=sock, ssl=tls.context, server_hostname=host)
         except Exception as error:
-            self.end(_translate_error(self.url, error))
+            self._fail(error)
 
-    async def _write(self, ws: Any) -> None:
-        with suppress(WebSocketException, OSError):  # the reader reports the error
-            while True:
-                self.before_write()
-                if not self._outgoing:
-                    self._has_output.clear()
-                    await self._has_output.wait()
-                    continue
-                if message := self._outgoing.popleft():
-                    await ws.send(message)
-                    # Yield to the event loop. Otherwise a burst continues on a closed socket, and asyncio logs a
-                    # warning for each write.
-                    await asyncio.sleep(0)
-                else:
-                    (await ws.ping()).add_done_callback(self._pong)
-                self._last_sent = self._loop.time()
+    def _run_writer(self) -> None:
+        if not self._is_congested and not self._ended.done():
+            self._is_writer_awake = False
+            self.before_write()
 
-    def _pong(self, pong: asyncio.Future[float]) -> None:
-        if not pong.cancelled() and not pong.exception():
-            self._end_silence()
+    def _send(self, encode: Callable[[bytes], None], payload: bytes) -> None:
+        self._last_sent = self._loop.time()
+        if not self._ended.done() and self._websocket.state is State.OPEN:
+            encode(payload)
+            self._write()
 
-    def _receive(self, message: str | bytes) -> None:
-        self._waiting_ticks = 0  # the message may have been buffered for some ticks
-        if isinstance(message, bytes):
+    def _write(self) -> None:
+        assert self._transport
+        if not self._transport.is_closing():  # asyncio logs a warning for each write to a closed socket
+            self._transport.writelines(self._websocket.data_to_send())
+
+    def _on_fragment(self, fragment: Fragment) -> None:
+        if fragment.opcode in DATA_OPCODES:
+            self._fragments.append(fragment)
+            if fragment.fin:
+                parts, self._fragments = self._fragments, []
+                self._receive(parts[0].opcode is Opcode.BINARY, b"".join([part.data for part in parts]))
+        elif fragment.opcode is Opcode.PING:
+            self._write()  # websockets has prepared the pong
+        elif fragment.opcode is Opcode.CLOSE:
+            self._write()
+            if Close.parse(fragment.data).code == CLOSE_CODE_TOO_LARGE:
+                reason = "the server closed the connection for an oversized request"
+                self.end(HoldfastError(Code.TOO_LARGE, f"{self.url}: {reason}"))
+            self._fail(None)
+
+    def _receive(self, is_binary: bool, message: bytes) -> None:
+        if is_binary:
             kind, entries = decode_batch(message)
             if kind == DELIVERIES:
                 for entry in entries:

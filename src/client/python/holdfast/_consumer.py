@@ -4,9 +4,9 @@ A consumer has `concurrency` slots. A call of the handler occupies one slot unti
 messages are settled. A cancelled handler therefore occupies its slot for as long as it runs.
 
 The consumer's capacity, which is the server's limit of in-flight messages, is the number of unsettled messages in
-calls, plus one batch for each free slot. The rest of a partial batch can be in transit when that batch starts. Those
-messages wait for the next call, because later ones could overtake them if they were returned. Other messages that
-arrive without a free slot are returned as unseen, so that another consumer can handle them.
+calls, plus one batch for each free slot, plus the prefetch. The rest of a partial batch can be in transit when that batch
+starts. Those messages wait for the next call, because later ones could overtake them if they were returned. Other
+messages beyond the prefetch are returned as unseen, so that another consumer can handle them.
 
 A handler for single messages is treated as a batch handler with a batch size of 1.
 """
@@ -38,6 +38,7 @@ CLEANUP_SECS = 1  # the time that handlers get to react to their cancellation at
 class ConsumerOptions:
     handler: Callable[[Any], object]
     concurrency: int
+    prefetch: int
     timeout: float | None
     manual_ack: bool
     is_batch: bool = False
@@ -52,11 +53,13 @@ class ConsumerOptions:
         for name in ("concurrency", "max_size"):
             value = getattr(self, name)
             check(isinstance(value, int) and value > 0, f"{name} must be a positive integer, not {value!r}")
+        is_valid = isinstance(self.prefetch, int) and self.prefetch >= 0
+        check(is_valid, f"prefetch must be an integer of at least 0, not {self.prefetch!r}")
         check(self.timeout is None or to_seconds("timeout", self.timeout) > 0, "timeout must be positive or None")
         to_seconds("max_wait", self.max_wait)
 
 
-@dataclass(eq=False)
+@dataclass(eq=False, slots=True)
 class _Call:
     """One call of the handler."""
 
@@ -68,8 +71,8 @@ class _Call:
     is_cancelled: bool = False
     timeout_error: TimeoutError | None = None
 
-    def count_open(self) -> int:
-        return sum(delivery.is_open for delivery in self.deliveries)
+    def has_open(self) -> bool:
+        return any(delivery.is_open for delivery in self.deliveries)
 
     def cancel(self, reason: CancelReason) -> None:
         for delivery in self.deliveries:
@@ -94,8 +97,13 @@ class Dispatcher:
         self._loop = asyncio.get_running_loop()
         self._context = contextvars.copy_context()  # each call runs in a copy of this context
         self._pool = options.pool or ThreadPool(f"holdfast-{queue}")
+        self._is_async = inspect.iscoroutinefunction(options.handler)
         self._waiting: deque[Delivery] = deque()
         self._calls: set[_Call] = set()
+        self._open_count = 0  # the unsettled messages in all calls
+        self._changed_calls: set[_Call] = set()  # the calls that may have finished since the last _advance()
+        self._has_deliveries = False  # messages have arrived since the last _advance()
+        self._has_closed_waiting = False  # _waiting may have deliveries that are no longer open
         self._is_awake = False  # _advance() is scheduled
         # True if the server has sent a message although no slot was free. If a handler still has a message that was
         # revoked during an outage, the server would do so repeatedly. The capacity is therefore 0 until a slot is free.
@@ -131,33 +139,46 @@ class Dispatcher:
         if self.is_stopping or self._is_overrun:
             return 0
         free_slots = self._options.concurrency - len(self._calls)
-        return sum(call.count_open() for call in self._calls) + free_slots * self._options.max_size
+        return self._open_count + free_slots * self._options.max_size + self._prefetch()
 
     def delivered(self, delivery: Delivery) -> None:
         self._waiting.append(delivery)
-        self.wake()
+        delivery.on_closed = self._on_closed_while_waiting
+        self._has_deliveries = True
+
+    def after_read(self) -> None:
+        if self._has_deliveries and not self._is_awake:  # the callbacks of a login must precede the first handler
+            self._advance()
 
     def wake(self) -> None:
         if not self._is_awake:
             self._is_awake = True
-            self._loop.call_soon(self._advance)
+            self._loop.call_soon(self._on_wake)
 
     # --- Scheduling ---
+
+    def _on_wake(self) -> None:
+        self._is_awake = False
+        self._advance()
 
     def _advance(self) -> None:
         """Starts the handler calls that are due and sends pending requests.
 
-        wake() schedules it after every change of state.
+        It runs after every change of state. Its cost does not grow with the number of slots.
         """
-        self._is_awake = False
-        for call in [call for call in self._calls if not call.task and not call.count_open()]:
-            self._calls.remove(call)
-            self._is_overrun = False
-            if call.timer:
-                call.timer.cancel()
-        self._waiting = deque(delivery for delivery in self._waiting if delivery.is_open)
+        self._has_deliveries = False
+        while self._changed_calls:
+            call = self._changed_calls.pop()
+            if not call.task and not call.has_open():
+                self._calls.discard(call)
+                self._is_overrun = False
+                if call.timer:
+                    call.timer.cancel()
+        if self._has_closed_waiting:
+            self._has_closed_waiting = False
+            self._waiting = deque(delivery for delivery in self._waiting if delivery.is_open)
         self._start_calls()
-        if self.is_stopping or (self._waiting and len(self._waiting) > self._max_waiting()):
+        if self.is_stopping or 0 < (excess := len(self._waiting) - self._prefetch()) and excess > self._max_waiting():
             while self._waiting:
                 self._is_overrun = True
                 self._session.settle(self._waiting.popleft(), UNSEEN)
@@ -165,6 +186,20 @@ class Dispatcher:
         if self.is_stopping and (self.gave_up_at or not self._calls):
             self._give_up()
             self._session.finish()
+
+    def _on_closed_while_waiting(self) -> None:
+        self._has_closed_waiting = True
+
+    def _on_closed(self, call: _Call) -> None:
+        self._open_count -= 1
+        self._changed_calls.add(call)
+
+    def _prefetch(self) -> int:
+        """Returns the number of messages that may wait for a slot. That is 0 if all calls are cancelled and may hang."""
+        options = self._options
+        if options.prefetch and len(self._calls) == options.concurrency:
+            return 0 if all(call.is_cancelled for call in self._calls) else options.prefetch
+        return options.prefetch
 
     def _max_waiting(self) -> int:
         """Returns the unused room in all slots. A cancelled call has none, because its handler may be hung."""
@@ -185,10 +220,16 @@ class Dispatcher:
             for delivery in call.deliveries:
                 delivery.message._settle = partial(self._settle_from_any_thread, delivery)
                 delivery.on_withdrawn = partial(self._on_withdrawn, call, delivery)
+                delivery.on_closed = partial(self._on_closed, call)
+            self._open_count += len(call.deliveries)
             if options.timeout:
                 call.timer = self._loop.call_later(options.timeout, self._on_timeout, call)
-            call.task = asyncio.create_task(self._execute(call), context=self._context.copy())
             self._calls.add(call)
+            # An async handler may block the event loop, so it starts only after the pending acks have been sent.
+            task = self._loop.create_task(
+                self._execute(call), context=self._context.copy(), eager_start=not self._is_async
+            )
+            call.task = None if task.done() else task
 
     def _settle_from_any_thread(self, delivery: Delivery, settlement: Frame) -> None:
         if settlement is ACK:
@@ -206,7 +247,7 @@ class Dispatcher:
 
     def _on_withdrawn(self, call: _Call, delivery: Delivery, reason: CancelReason) -> None:
         delivery.message._cancel(reason)
-        if not call.count_open():
+        if not call.has_open():
             call.cancel(reason)
             self.wake()
 
@@ -235,18 +276,19 @@ class Dispatcher:
                     self._session.acknowledge([each for each in call.deliveries if each.message._decide()])
         finally:
             call.task = None
+            self._changed_calls.add(call)
             self.wake()
 
     async def _call_handler(self, call: _Call, argument: object) -> BaseException | None:
         """Calls the handler, and returns the exception that it raised."""
         handler = self._options.handler
         try:
-            if inspect.iscoroutinefunction(handler):
+            if self._is_async:
                 result, error = handler(argument), None
             else:
                 result, error = await self._pool.run(partial(handler, argument))
             # A plain function can also return a coroutine, for example if it is a lambda that calls an async function.
-            if inspect.isawaitable(result):
+            if result is not None and inspect.isawaitable(result):
                 await self._await_handler(call, result)
             return error
         except GeneratorExit:  # the interpreter is discarding this coroutine

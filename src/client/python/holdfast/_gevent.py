@@ -135,6 +135,25 @@ class _GreenletEvent:
                 self._wakers.remove(wake)
 
 
+class _LockEvent:
+    """An event that is set once and has one waiter. It costs a fraction of threading.Event."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._lock.acquire()
+
+    def set(self) -> None:
+        self._lock.release()
+
+    def wait(self, timeout: float | None = None) -> bool:
+        return self._lock.acquire(timeout=-1 if timeout is None else timeout)
+
+
+def new_single_event() -> Event:
+    """Works like new_event(), but the event must be set only once, and only one wait succeeds."""
+    return _GreenletEvent() if _is_active() else _LockEvent()
+
+
 def new_event() -> Event:
     """Returns an event that the client's thread can set, and for which any thread or greenlet can wait."""
     return _GreenletEvent() if _is_active() else threading.Event()

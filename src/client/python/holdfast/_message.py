@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Literal, Unpack
 
 from ._batch import Frame, to_json
 from ._errors import check
-from ._gevent import new_event, original
+from ._gevent import Event, new_event, original
 from ._options import Duration, to_whole_seconds
 from ._outgoing import Body, PublishOptions, to_frame, to_output
 from ._tracing import add_trace_context
@@ -116,9 +116,9 @@ class Message:
     """The reason why the handler should stop working on this message, or None."""
 
     def __post_init__(self) -> None:
-        self._cancelled = new_event()
         self._settle: Callable[[Frame], None] = lambda settlement: None
-        self._lock = original("_thread", "allocate_lock")()  # protects the next two fields
+        self._lock = original("_thread", "allocate_lock")()  # protects the next three fields
+        self._cancelled: Event | None = None  # created for the first wait
         self._outputs: list[str] = []  # the JSON texts of the messages that are published with the ack
         self._is_decided = False  # the application has chosen a settlement, even if it came too late
 
@@ -137,7 +137,9 @@ class Message:
 
         A plain handler can use this method instead of time.sleep(). An async handler must not call it.
         """
-        return self._cancelled.wait(timeout)
+        with self._lock:
+            event = self._cancelled = self._cancelled or new_event()
+        return self.cancelled or event.wait(timeout)
 
     def json(self) -> Any:
         """Returns the body parsed as JSON. Raises ValueError if the body is not JSON."""
@@ -188,7 +190,8 @@ class Message:
 
     def _cancel(self, reason: CancelReason) -> None:
         self.cancel_reason = self.cancel_reason or reason
-        self._cancelled.set()
+        if self._cancelled:
+            self._cancelled.set()
 
 
 def from_milliseconds(milliseconds: int | None) -> datetime | None:

@@ -3,7 +3,7 @@
 The publisher stores every publish until its reply arrives, and resends the unconfirmed publishes in order after each
 login. The producer id and the sequence numbers let the server recognize a publish that it has already stored.
 
-The connection's writing task sends all publishes that are pending when it runs. Batches therefore grow with the load,
+The next iteration of the event loop sends the publishes that are pending then. Batches therefore grow with the load,
 and a single publish waits for nothing.
 
 The time limit of a publish restarts at every reply, so a message that only waits for its turn does not time out. The
@@ -100,7 +100,7 @@ class Publisher:
         self._send_soon()
         self._added_bytes += len(entry.data)
         if self._added_bytes >= MAX_BATCH_BYTES:
-            # A loop of submit() calls would otherwise keep the writing task from running until max_pending is reached.
+            # A loop of submit() calls would otherwise keep the event loop from sending until max_pending is reached.
             self._added_bytes = 0
             try:
                 await asyncio.sleep(0)
@@ -293,6 +293,7 @@ class Publisher:
             self._added_bytes = 0
             batch = encode_publishes([entry.data for entry in entries], self._replied_seq)
             self._connection.request_batch(batch, entries, self._on_reply)
+            self._send_soon()
 
     def _on_reply(self, entry: _Entry, reply: Frame) -> None:
         self._replied_seq = entry.seq

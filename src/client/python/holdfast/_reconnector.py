@@ -206,7 +206,7 @@ class Reconnector:
             declare = f"client.declare_{self._kind}({self._label})"
             reason = f"the {self._kind} {self._label} does not exist: create it with {declare}"
         elif error.code == INVALID_CAPACITY:
-            reason = "concurrency (times max_size for batches) must not exceed 1024"
+            reason = "concurrency (times max_size for batches) plus prefetch must not exceed 1024"
         else:
             return error
         return HoldfastError(error.code, reason)

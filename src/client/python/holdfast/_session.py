@@ -31,15 +31,22 @@ RESUME_TIMEOUT_SECS = 5
 REVOCATION_FIELDS = ("deleted", "movedtodlq", "timedout")
 
 
-@dataclass(eq=False)
+@dataclass(eq=False, slots=True)
 class Delivery:
     message: Message
     arrived_at: float
     is_open: bool = True  # the message is in flight to this session and has not been settled
+    on_closed: Callable[[], None] | None = None  # called when is_open becomes False
     on_withdrawn: Callable[[CancelReason], None] | None = None  # set when the message is passed to a handler
     settlement: Frame | None = None
     transaction: "Transaction | None" = None  # if set, its request is sent instead of the settlement
     redelivery: Frame | None = None  # a delivery of the same message that arrived after the settlement was sent
+
+    def close(self) -> None:
+        self.is_open = False
+        on_closed, self.on_closed = self.on_closed, None
+        if on_closed:
+            on_closed()
 
     def is_next_attempt(self, frame: Frame) -> bool:
         """Returns True if this delivery's nack has caused the frame, and False if it was only resent after a resume."""
@@ -69,7 +76,10 @@ class Owner(Protocol):
         """Returns the number of messages that may be in flight now."""
 
     def delivered(self, delivery: Delivery) -> None:
-        """Receives a new message."""
+        """Receives a new message. A call of after_read() follows."""
+
+    def after_read(self) -> None:
+        """Is called when the session has processed all frames that have arrived."""
 
     def wake(self) -> None:
         """Asks the owner to call flush() soon, because the state of the session has changed."""
@@ -99,7 +109,7 @@ class Session:
         """Records the settlement for the next flush(), unless the delivery is already settled or withdrawn."""
         if not delivery.is_open:
             return
-        delivery.is_open = False
+        delivery.close()
         delivery.settlement = settlement
         self._unsent.append(delivery)
         self._owner.wake()
@@ -154,7 +164,7 @@ class Session:
         self._is_logging_in = True
         self._capacity = self._owner.capacity()
         resume = {"sessionid": self._session_id, "replay": True} if self._session_id else {}
-        return {"role": "subscriber", "capacity": self._capacity, **resume}
+        return {"role": "subscriber", "capacity": self._capacity, "unconfirmedacks": True, **resume}
 
     def logged_in(self, connection: Connection, reply: Frame) -> None:
         self._connection = connection
@@ -162,6 +172,7 @@ class Session:
         self._resume_until = math.inf if self._session_id else 0
         self._session_id = reply["sessionid"]
         connection.on_push = self._on_push
+        connection.after_read = self._owner.after_read
         connection.keep_alive(reply["settings"]["consumer-timeout-secs"])
         self._unsent = [delivery for delivery in self._deliveries.values() if delivery.settlement]
         self._pending_capacity_requests = 0
@@ -174,9 +185,6 @@ class Session:
     def lost(self, error: HoldfastError) -> None:
         self._connection = None
         self._is_logging_in = False
-        for delivery in list(self._deliveries.values()):
-            if not delivery.on_withdrawn:  # no handler has seen the message, and the server will deliver it again
-                self._forget(delivery)
         if error.code == CANNOT_RESUME:
             self._on_resume_rejected(error)
         self._owner.wake()
@@ -321,5 +329,5 @@ class Session:
             delivery.on_withdrawn(reason)
 
     def _forget(self, delivery: Delivery) -> None:
-        delivery.is_open = False
+        delivery.close()
         del self._deliveries[delivery.message.id]

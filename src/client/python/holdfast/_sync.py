@@ -146,6 +146,7 @@ class Queue(Topic):
         handler: Callable[[Message], object],
         *,
         concurrency: int = 1,
+        prefetch: int = 0,
         timeout: float | None = None,
         manual_ack: bool = False,
     ) -> Consumer:
@@ -156,12 +157,13 @@ class Queue(Topic):
         consumers and then calls Client.run().
 
         concurrency  The maximum number of handlers that run at the same time.
+        prefetch     The number of further messages that may wait in the consumer for a free handler.
         timeout      The time after which message.cancelled becomes True and the message is retried. The default is
                      unlimited.
         manual_ack   If True, returning does not acknowledge. The message occupies its slot until the application calls
                      its ack(), retry() or reject(), or until the timeout ends.
         """
-        return self._start(ConsumerOptions(handler, concurrency, timeout, manual_ack))
+        return self._start(ConsumerOptions(handler, concurrency, prefetch, timeout, manual_ack))
 
     def consume_batch(
         self,
@@ -170,6 +172,7 @@ class Queue(Topic):
         max_size: int = 100,
         max_wait: float = 1,
         concurrency: int = 1,
+        prefetch: int = 0,
         timeout: float | None = None,
         manual_ack: bool = False,
     ) -> Consumer:
@@ -177,9 +180,11 @@ class Queue(Topic):
 
         A batch starts when it has max_size messages, or when its first message has waited for max_wait seconds. The
         handler's result applies to the messages that it has not settled individually. The product of concurrency and
-        max_size must not exceed 1024.
+        max_size, plus prefetch, must not exceed 1024.
         """
-        return self._start(ConsumerOptions(handler, concurrency, timeout, manual_ack, True, max_size, max_wait))
+        return self._start(
+            ConsumerOptions(handler, concurrency, prefetch, timeout, manual_ack, True, max_size, max_wait)
+        )
 
     def get_job(self, job_id: str) -> Job | None:
         """Returns the pending job that has this id, or else the last finished one on record, or None."""

@@ -3,7 +3,7 @@
 import asyncio
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -25,6 +25,16 @@ try:
     _is_installed = True
 except ImportError:
     _is_installed = False
+
+_UNTRACED: AbstractContextManager[Callable[[BaseException], None]] = nullcontext(lambda error: None)
+
+
+def _is_needed(carrier: dict[str, str]) -> bool:
+    """Returns False if a span would have no effect, because there is neither an SDK nor a context to pass on."""
+    if not _is_installed:
+        return False
+    has_sdk = not isinstance(trace.get_tracer_provider(), (trace.ProxyTracerProvider, trace.NoOpTracerProvider))
+    return has_sdk or "traceparent" in carrier or trace.get_current_span() is not trace.INVALID_SPAN
 
 
 def _attributes(operation: str, destination: str) -> dict[str, Any]:
@@ -56,9 +66,9 @@ def trace_publish(destination: str, frame: Frame, result: asyncio.Future[Message
 
     If the frame already has a trace context, that context is not replaced, and the span links to it.
     """
-    if not _is_installed:
-        return
     carrier = frame.get("attributes", {})
+    if not _is_needed(carrier):
+        return
     has_context = "traceparent" in carrier
     span = _tracer.start_span(
         f"send {destination}",
@@ -91,17 +101,20 @@ def add_trace_context(frame: Frame) -> None:
             frame["attributes"] = carrier
 
 
-@contextmanager
 def trace_handler(
     queue: str, messages: Sequence["Message"], is_batch: bool
-) -> Iterator[Callable[[BaseException], None]]:
+) -> AbstractContextManager[Callable[[BaseException], None]]:
     """Makes a span current while a handler runs, and yields a function that records the handler's error.
 
     The span links to the context of each message. For a single message, that context is also its parent.
     """
-    if not _is_installed:
-        yield lambda error: None
-        return
+    return _handler_span(queue, messages, is_batch) if _is_needed(messages[0].attributes) else _UNTRACED
+
+
+@contextmanager
+def _handler_span(
+    queue: str, messages: Sequence["Message"], is_batch: bool
+) -> Iterator[Callable[[BaseException], None]]:
     attributes = _attributes("process", queue)
     if is_batch:
         attributes["messaging.batch.message_count"] = len(messages)
