@@ -167,7 +167,7 @@ class Connection {
  *
  * `target` is { kind, name } for a queue or topic, and undefined for a control connection. `role` uses the connection:
  * its login() returns the additional fields of the login request, and its loggedIn(connection, reply) and lost(error)
- * are called when a connection starts and ends.
+ * are called when a connection starts and ends. `dials` is an optional DialLimit.
  */
 class Reconnector {
   lastError;
@@ -175,6 +175,8 @@ class Reconnector {
   #config;
   #target;
   #role;
+  #dials;
+  #isQueued = false; // True while it waits for a turn of #dials.
   #connection;
   #outageTimer;
   #missingReports = 0;
@@ -183,7 +185,8 @@ class Reconnector {
   #isOutageLogged = false;
   #stopped = new AbortController();
 
-  constructor(config, target, role) {
+  constructor(config, target, role, dials) {
+    this.#dials = dials;
     this.#config = config;
     this.#target = target;
     this.#role = role;
@@ -193,7 +196,12 @@ class Reconnector {
 
   stop(error = null) {
     this.#stopped.abort({ error });
-    this.#connection.end(error ?? new HoldfastError(Code.CLOSED, "closed"));
+    this.#connection?.end(error ?? new HoldfastError(Code.CLOSED, "closed"));
+  }
+
+  /** True if the connection only waits for its turn behind others that succeed. */
+  get isBehindOthers() {
+    return this.#isQueued && performance.now() - this.#dials.loggedInAt < 1000 * this.#config.heartbeatSecs;
   }
 
   get #label() {
@@ -207,19 +215,26 @@ class Reconnector {
     const path = this.#target ? prefix + encodeURIComponent(this.#target.name) : "$control";
     let backoff = MIN_BACKOFF_MS;
     let isPatient = false;
-    this.attempt = this.#config.lastSuccess.attempt; // A dead node must not delay every new connection.
     while (!signal.aborted) {
-      const { attempt } = this;
       this.#outageTimer ??= after(outageTimeoutSecs, () => this.stop(this.timeoutError(outageTimeoutSecs)));
+      this.#isQueued = this.#dials !== undefined;
+      const endTurn = (await this.#dials?.acquire(signal)) ?? (() => {});
+      this.#isQueued = false;
+      if (signal.aborted) {
+        endTurn();
+        break;
+      }
+      const attempt = (this.attempt ??= this.#config.lastSuccess.attempt); // A dead node must not delay every connection.
       const url = `${urls[attempt % urls.length]}/${path}`;
       const rotation = Math.floor(attempt / urls.length) + (attempt % urls.length);
       const began = performance.now();
       // A silent address is left early. The next attempt gets more time, in case the network is just slow.
       const mayOpenSlowly = this.#connection?.hasOpenTimedOut;
       this.#connection = new Connection(url, { rotation, mayOpenSlowly, isPatient }, this.#config, (open) =>
-        this.#logIn(open, url),
+        this.#logIn(open, url, endTurn),
       );
       const error = (this.lastError = await this.#connection.ended);
+      endTurn();
       // If a connection is left early before it has served a request, the network may just be slow.
       isPatient = this.#connection.replies <= 1 && (isPatient || this.#connection.wasLeftEarly);
       if (this.#isPermanent(error)) this.stop(this.#explain(error));
@@ -245,13 +260,15 @@ class Reconnector {
     return new HoldfastError(Code.TIMEOUT, reason, { cause });
   }
 
-  #logIn(connection, url) {
+  #logIn(connection, url, endTurn) {
     const mode = this.#target && { queuetype: "distribute", extended: true, batch: true };
     connection.request(JSON.stringify({ ...this.#config.login, ...mode, ...this.#role.login() }), (reply) => {
       if (reply.code) return connection.end(serverError(reply));
       if (mode && !reply.batch) {
         return connection.end(new HoldfastError(Code.INVALID, `${url} does not support batches`));
       }
+      endTurn();
+      if (this.#dials) this.#dials.loggedInAt = performance.now();
       clearTimeout(this.#outageTimer);
       this.#outageTimer = undefined;
       this.#missingReports = 0;

@@ -2,10 +2,10 @@
 //
 // A consumer has `concurrency` slots. A call of the handler occupies one slot until the handler has returned and its
 // messages are settled. That also applies after the call was cancelled, because JavaScript cannot interrupt a function.
-// The consumer's capacity, which is the server's limit of in-flight messages, covers only the unsettled messages and
-// the free slots. The rest of a partial batch can be in transit when that batch starts. Those messages wait for the
-// next call, because later ones could overtake them if they were returned. A handler for single messages is a batch
-// handler with size 1.
+// The consumer's capacity, which is the server's limit of in-flight messages, covers only the unsettled messages, the
+// free slots and the prefetch. The rest of a partial batch can be in transit when that batch starts. Those messages wait
+// for the next call, because later ones could overtake them if they were returned. A handler for single messages is a
+// batch handler with size 1.
 "use strict";
 const { inspect } = require("node:util");
 const { after } = require("./connection.js");
@@ -26,19 +26,29 @@ const { Session } = require("./session.js");
 /** Validates the arguments of consume() or consumeBatch(), and returns the options of a Consumer. */
 function readConsumeOptions(handler, given, isBatch) {
   const operation = isBatch ? "consumeBatch" : "consume";
-  const { concurrency = 1, timeoutSecs = Infinity, manualAck = false, ...others } = given;
+  const { concurrency = 1, prefetch = 0, timeoutSecs = Infinity, manualAck = false, ...others } = given;
   const { maxSize = 10, maxWaitSecs = 1, ...unknown } = others;
   check(typeof handler === "function", `the first argument of ${operation} must be the handler function`);
   checkNoOthers(isBatch ? unknown : others, operation, isBatch ? ["timeoutSecs", "maxWaitSecs"] : ["timeoutSecs"]);
   for (const [name, value] of Object.entries({ concurrency, maxSize })) {
     check(Number.isInteger(value) && value > 0, `${name} must be a positive integer, but is ${value}`);
   }
+  check(Number.isInteger(prefetch) && prefetch >= 0, `prefetch must be an integer of at least 0, but is ${prefetch}`);
   checkPositive("timeoutSecs", timeoutSecs);
   check(
     Number.isFinite(maxWaitSecs) && maxWaitSecs >= 0,
     `maxWaitSecs must be a number of seconds, but is ${maxWaitSecs}`,
   );
-  return { handler, concurrency, timeoutSecs, manualAck, isBatch, maxSize: isBatch ? maxSize : 1, maxWaitSecs };
+  return {
+    handler,
+    concurrency,
+    prefetch,
+    timeoutSecs,
+    manualAck,
+    isBatch,
+    maxSize: isBatch ? maxSize : 1,
+    maxWaitSecs,
+  };
 }
 
 /** One call of the handler. */
@@ -63,7 +73,7 @@ class Consumer {
   #session;
   #calls = new Set();
   #callOf = new Map(); // Maps each unsettled delivery to its call.
-  #waiting = []; // The deliveries of the next batch.
+  #waiting = []; // The deliveries of the next batch, and the prefetched ones.
   #batchTimer;
   #isBatchDue = false; // The batch timer has fired.
   #graceTimer;
@@ -114,7 +124,14 @@ class Consumer {
   #capacity() {
     if (this.isStopping || this.#isOverrun) return 0;
     const { concurrency, maxSize } = this.#options;
-    return this.#callOf.size + (concurrency - this.#calls.size) * maxSize;
+    return this.#callOf.size + (concurrency - this.#calls.size) * maxSize + this.#prefetch();
+  }
+
+  /** Returns the number of messages that may wait for a slot. That is 0 if all calls are cancelled and may be hung. */
+  #prefetch() {
+    const { concurrency, prefetch } = this.#options;
+    if (prefetch === 0 || this.#calls.size < concurrency) return prefetch;
+    return this.#calls.values().every((call) => call.controller.signal.aborted) ? 0 : prefetch;
   }
 
   // --- Starting calls ---
@@ -131,7 +148,8 @@ class Consumer {
     while (this.#calls.size < concurrency && this.#waiting.length >= (this.#isBatchDue ? 1 : maxSize))
       this.#startCall();
     if (this.#waiting.length === 0) return;
-    this.#isOverrun = this.#calls.size === concurrency && this.#waiting.length > this.#unusedRoom();
+    const excess = this.#waiting.length - this.#prefetch();
+    this.#isOverrun = this.#calls.size === concurrency && excess > 0 && excess > this.#unusedRoom();
     if (this.#isOverrun) return this.#returnWaiting();
     this.#batchTimer ??= after(maxWaitSecs, () => {
       this.#isBatchDue = true;

@@ -39,7 +39,12 @@ class Connections {
 
   /** The first successful use reads the environment. Throws an error with the code INVALID. */
   get config() {
-    return (this.#config ??= { ...this.#readConfig(), onConnectionQuota: () => this.#closeIdleConnections() });
+    return (this.#config ??= {
+      ...this.#readConfig(),
+      onConnectionQuota: () => this.#closeIdleConnections(),
+      // In a burst, no publisher is idle yet when the next one is created.
+      onPublisherLogin: () => this.#closeIdlePublishers(MAX_IDLE_PUBLISHERS),
+    });
   }
 
   checkOpen() {

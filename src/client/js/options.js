@@ -3,6 +3,7 @@
 const { readFileSync } = require("node:fs");
 const { hostname } = require("node:os");
 const { ControlPool } = require("./control.js");
+const { DialLimit } = require("./dials.js");
 const { Code, HoldfastError, check, checkNoOthers, checkPositive } = require("./errors.js");
 const { loadTelemetry } = require("./telemetry.js");
 const { Tls } = require("./tls.js");
@@ -45,6 +46,9 @@ function readOptions(given) {
     },
     tls: new Tls(readCa(ca ?? process.env.HOLDFAST_CA)),
     controlPool: new ControlPool(),
+    // Consumers have their own limit, so that no session expires behind a burst of publishers.
+    publisherDials: new DialLimit(),
+    consumerDials: new DialLimit(),
     // `attempt` selects the first address of a new connection.
     lastSuccess: { attempt: Math.floor(Math.random() * 2 ** 16), hasLoggedIn: false },
     telemetry: loadTelemetry(telemetry),

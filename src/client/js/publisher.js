@@ -5,7 +5,8 @@
 // The messages that the application publishes in one iteration of the event loop share a batch. No timer delays them.
 //
 // The time limit of a call restarts at every reply, so a message that only waits for its turn does not time out. The
-// limits use their own clock, which skips the time in which the event loop was blocked and could not read a reply.
+// limits use their own clock, which skips the time in which the event loop was blocked and could not read a reply, and
+// the time in which the connection waits behind other logins that succeed.
 "use strict";
 const { MAX_BATCH_BYTES, MAX_BATCH_ENTRIES, encodePublish, encodePublishes } = require("./batch.js");
 const { Reconnector, after, serverError } = require("./connection.js");
@@ -149,6 +150,7 @@ class Publisher {
     this.#connection = connection;
     this.#inFlight = 0;
     this.#send();
+    this.#config.onPublisherLogin();
   }
 
   lost() {
@@ -169,7 +171,8 @@ class Publisher {
   #scheduleTick() {
     const scheduledAt = performance.now();
     this.#tickTimer = after(CLOCK_TICK_SECS, () => {
-      this.#clock += Math.min((performance.now() - scheduledAt) / 1000, MAX_TICK_SECS);
+      const secs = Math.min((performance.now() - scheduledAt) / 1000, MAX_TICK_SECS);
+      if (!this.#reconnector?.isBehindOthers) this.#clock += secs;
       if (this.#clock >= this.#repliedAt + this.#shortestLimitSecs) this.#expire();
       if (this.#sent.size + this.#unsent.size > 0) return this.#scheduleTick();
       this.#tickTimer = undefined;
@@ -208,7 +211,7 @@ class Publisher {
   }
 
   async #start() {
-    this.#reconnector = new Reconnector(this.#config, this.#target, this);
+    this.#reconnector = new Reconnector(this.#config, this.#target, this, this.#config.publisherDials);
     const error = await this.#reconnector.done;
     this.#reconnector = undefined; // The next publish reconnects.
     if (error.code !== Code.TIMEOUT) this.#inFlight = 0;

@@ -47,6 +47,7 @@ class Session {
   #isClosing = false;
   // True during a login or a logout. A session that closes waits for the reply, because it may have messages in flight.
   #awaitsReply = false;
+  #isLoggingOut = false; // Only the reply to the logout confirms that the acks have reached the disks.
 
   /**
    * `owner` has the callbacks capacity(), onLogin(), onDelivery(delivery) and onRevocation(delivery, error). A revoked
@@ -56,7 +57,7 @@ class Session {
     this.#config = config;
     this.#queue = queue;
     this.#owner = owner;
-    this.#reconnector = new Reconnector(config, { kind: "queue", name: queue }, this);
+    this.#reconnector = new Reconnector(config, { kind: "queue", name: queue }, this, config.consumerDials);
     /** Resolves with the error that ended the session, or with null after close(). */
     this.done = this.#reconnector.done;
   }
@@ -84,8 +85,9 @@ class Session {
   close() {
     this.#isClosing = true;
     const timer = after(this.#config.closeTimeoutSecs, () => {
-      const reason = `queue "${this.#queue}": ${this.#inFlight.size} unconfirmed messages may be delivered again`;
-      this.#reconnector.stop(this.#inFlight.size > 0 ? new HoldfastError(Code.TIMEOUT, reason) : null);
+      const { size } = this.#inFlight;
+      const reason = `queue "${this.#queue}": ${size || "the latest"} unconfirmed messages may be delivered again`;
+      this.#reconnector.stop(size > 0 || this.#isLoggingOut ? new HoldfastError(Code.TIMEOUT, reason) : null);
     });
     this.done.then(() => clearTimeout(timer));
     this.update();
@@ -97,7 +99,7 @@ class Session {
     this.#awaitsReply = true;
     this.#capacity = this.#owner.capacity();
     const resume = this.#saved && { sessionid: this.#saved.id, replay: true };
-    return { role: "subscriber", capacity: this.#capacity, ...resume };
+    return { role: "subscriber", capacity: this.#capacity, unconfirmedacks: true, ...resume };
   }
 
   loggedIn(connection, { sessionid, settings }) {
@@ -118,7 +120,7 @@ class Session {
 
   lost(error) {
     this.#connection = undefined;
-    this.#awaitsReply = false;
+    this.#awaitsReply = this.#isLoggingOut = false;
     if (error.code === CANNOT_RESUME) {
       // The server may not have noticed yet that the old connection is closed, so the resume is retried for a while.
       // The server does not save a session that never received a message, so such a session is abandoned immediately.
@@ -214,7 +216,7 @@ class Session {
     if (this.#isClosing && this.#repliesBeforeLogout === 0) {
       this.#connection.request('{"logout":true}', () => this.#reconnector.stop());
       this.#connection = undefined;
-      this.#awaitsReply = true;
+      this.#awaitsReply = this.#isLoggingOut = true;
     }
   }
 

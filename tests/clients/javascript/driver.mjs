@@ -187,6 +187,7 @@ async function handleBatch(messages) {
 async function consumeOne(queue) {
   const options = {
     concurrency: number("concurrency"),
+    prefetch: number("prefetch"),
     timeoutSecs: number("timeout"),
     manualAck: Boolean(args.manual),
   };

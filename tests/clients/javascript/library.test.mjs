@@ -277,3 +277,19 @@ test("a burst of cancellations needs few file descriptors", long, async (t) => {
   };
   await Promise.all(ids.map(cancel));
 });
+
+test("a burst of publishes to many queues opens few connections at a time, and none times out", long, async (t) => {
+  const declarer = await open(t);
+  const names = Array.from({ length: 400 }, (_, n) => `js-burst-${n}`);
+  await Promise.all(names.map((name) => declarer.declareQueue(name)));
+  let dialing = 0;
+  let mostDialing = 0;
+  const { prepare } = Tls.prototype;
+  t.mock.method(Tls.prototype, "prepare", function (url) {
+    if (url.includes("/js-burst-")) mostDialing = Math.max(mostDialing, ++dialing);
+    return prepare.call(this, url);
+  });
+  const client = await open(t, { publishTimeoutSecs: undefined, listener: () => dialing-- });
+  await Promise.all(names.map((name) => client.queue(name).publish("a")));
+  assert.ok(mostDialing > 1 && mostDialing < 100, `${mostDialing} connections were opened at once`);
+});
