@@ -304,6 +304,22 @@ net_next_connection(struct net *n, uint64_t after, struct net_connection *ret_co
     return registry_next(&n->shared.registry, after, ret_connection);
 }
 
+static void
+close_cb(void *ctx, uint64_t number)
+{
+    struct rpc_msg *rpc = mem_alloc(sizeof *rpc);
+    *rpc = (struct rpc_msg){.conn = number, .kind = RPC_CLOSE, .end_reason = END_OPERATOR};
+    net_send(ctx, rpc);
+}
+
+uint64_t
+net_close_connections(struct net *n, struct slice address)
+{
+    uint64_t count = registry_find_clients(&n->shared.registry, address, close_cb, n);
+    net_flush(n);
+    return count;
+}
+
 struct net_connection_counts
 net_count_connections(struct net *n)
 {

@@ -170,6 +170,10 @@ struct net_connection {
 /* Copies the connection with the lowest id above `after`. Returns false if there is none. */
 bool net_next_connection(struct net *n, uint64_t after, struct net_connection *ret_connection);
 
+/* Closes the listed connections outside the admin port whose shown_address() is `address`, as soon as
+ * their threads run. Returns their number. */
+uint64_t net_close_connections(struct net *n, struct slice address);
+
 struct net_connection_counts {
     uint64_t all;
     uint64_t clients;  /* The connections that are not on a listener with is_admin. */

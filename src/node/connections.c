@@ -2,6 +2,7 @@
  * thread, where admin commands, metrics and the log read them. Also notes which access keys are in use. */
 #include "node/connections.h"
 
+#include "broker/core/work.h"
 #include "broker/tenant/quota.h"
 #include "node/parts.h"
 #include "replica/key_use.h"
@@ -48,4 +49,13 @@ bool
 node_next_connection(struct node *n, uint64_t after, struct net_connection *ret_connection)
 {
     return n->net != NULL && net_next_connection(n->net, after, ret_connection);
+}
+
+uint64_t
+node_close_connections(struct node *n, struct slice address)
+{
+    if (n->net == NULL)
+        return 0;
+    work_charge(replica_broker(n->replica), WORK_VISIT_STEPS * net_count_connections(n->net).all);
+    return net_close_connections(n->net, address);
 }

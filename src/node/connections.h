@@ -7,4 +7,7 @@
 /* Copies the connection with the lowest id above `after`. Returns false if there is none. */
 bool node_next_connection(struct node *n, uint64_t after, struct net_connection *ret_connection);
 
+/* Closes the client connections that have this address, and returns their number. */
+uint64_t node_close_connections(struct node *n, struct slice address);
+
 #endif

@@ -1,4 +1,4 @@
-/* Implements "client list", which needs no leader.
+/* Implements "client list" and "management close", which need no leader.
  *
  * The list is ordered by node and then by connection id, and a position is "NODE,ID". Each page has
  * the rows of one node. If that is another node, this node asks it for the page. Nodes that cannot
@@ -7,6 +7,7 @@
 #include "admin/authz.h"
 #include "admin/commands/table.h"
 #include "admin/page.h"
+#include "base/mem.h"
 #include "base/minmax.h"
 #include "base/now.h"
 #include "base/text/text.h"
@@ -255,4 +256,77 @@ handle_client_list(struct command *command)
         reply_here(command, at);
     else
         ask_peer(command, at);
+}
+
+/* --- Closing --- */
+
+/* An address does not show its node, so every reachable node is asked in turn. */
+struct closing {
+    bool has_closed;
+    uint64_t failed_node; /* A node that has not done its part, or 0. */
+};
+
+static void close_from(struct command *command, uint64_t from);
+
+static void
+peer_closed_cb(void *ctx, struct command *reply)
+{
+    struct command *command = ctx;
+    struct closing *closing = command->context;
+    closing->has_closed |= reply->exit == EXIT_DONE;
+    if (reply->exit != EXIT_DONE && reply->exit != EXIT_NOT_FOUND)
+        closing->failed_node = reply->peer;
+    /* This node may be stopping, and can then ask no other. */
+    if (reply->exit == EXIT_NO_LEADER && !closing->has_closed)
+        command_fail(command, EXIT_NO_LEADER, "node %" PRIu64 " did not reply: try again",
+                     reply->peer);
+    else if (reply->exit == EXIT_NO_LEADER)
+        command_done(command);
+    else
+        close_from(command, reply->peer + 1);
+}
+
+/* The request names the peer as the only node, so the peer never passes it on. */
+static void
+ask_peer_to_close(struct command *command, uint64_t node)
+{
+    struct bytes line = {0};
+    struct json_writer w;
+    bytes_printf(&line, "{\"argv\":[\"management\",\"close\",\"--node\",\"%" PRIu64 "\",", node);
+    json_write_begin(&w, &line);
+    json_put_string(&w, NULL, command->args[0]);
+    bytes_put(&line, "]}", sizeof "]}");
+    control_request_peer(command->node, node, (const char *)line.data, peer_closed_cb, command);
+    bytes_fini(&line);
+}
+
+/* Continues with the first node whose id is at least `from`, or replies if there is none. */
+static void
+close_from(struct command *command, uint64_t from)
+{
+    struct closing *closing = command->context;
+    uint64_t node = find_member(command, from, true);
+    if (node == command->node->config->node_id) {
+        closing->has_closed |=
+            node_close_connections(command->node, slice_from_text(command->args[0])) > 0;
+        node = find_member(command, node + 1, true);
+    }
+    if (node != 0)
+        ask_peer_to_close(command, node);
+    else if (closing->has_closed)
+        command_done(command);
+    else if (closing->failed_node != 0)
+        command_fail(command, EXIT_REFUSED,
+                     "the connection may be on node %" PRIu64
+                     ", which cannot close it: upgrade that node",
+                     closing->failed_node);
+    else
+        command_fail(command, EXIT_NOT_FOUND, "there is no connection '%s'", command->args[0]);
+}
+
+void
+handle_management_close(struct command *command)
+{
+    command->context = mem_calloc(1, sizeof(struct closing));
+    close_from(command, 0);
 }

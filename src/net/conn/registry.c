@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "net/conn/conn.h"
+#include "rpc/shown_address.h"
 
 #include <string.h>
 
@@ -112,6 +113,26 @@ registry_next(struct registry *r, uint64_t after, struct net_connection *ret_con
     }
     (void)pthread_mutex_unlock(&r->lock);
     return node != NULL;
+}
+
+/* The listener and the number of a connection never change, so another thread may read them. */
+uint64_t
+registry_find_clients(struct registry *r,
+                      struct slice address,
+                      void (*found_cb)(void *ctx, uint64_t number),
+                      void *ctx)
+{
+    uint64_t count = 0;
+    (void)pthread_mutex_lock(&r->lock);
+    for (struct tree_node *node = tree_first(&r->by_id); node != NULL; node = tree_next(node)) {
+        const struct conn *c = CONTAINER_OF(node, struct conn, entry.in_registry);
+        if (!slice_equal(shown_address(c->entry.info.address), address) || c->listener->is_admin)
+            continue;
+        found_cb(ctx, c->stream.number);
+        count++;
+    }
+    (void)pthread_mutex_unlock(&r->lock);
+    return count;
 }
 
 struct net_connection_counts

@@ -45,6 +45,13 @@ void registry_remove(struct conn *c);
 /* Implements net_next_connection(). */
 bool registry_next(struct registry *r, uint64_t after, struct net_connection *ret_connection);
 
+/* Passes the number of each connection outside the admin port with this shown_address() to
+ * found_cb, which runs under the lock. Returns how many there are. */
+uint64_t registry_find_clients(struct registry *r,
+                               struct slice address,
+                               void (*found_cb)(void *ctx, uint64_t number),
+                               void *ctx);
+
 /* Implements net_count_connections(). */
 struct net_connection_counts registry_count(struct registry *r);
 

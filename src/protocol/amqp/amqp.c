@@ -370,6 +370,8 @@ on_close(struct amqp *a, struct amqp_link *link, const struct rpc_msg *rpc)
         amqp_close(a, ENDING_REFUSED,
                    AMQP_ERROR_OF("resource-locked",
                                  "Another connection has taken over this container id."));
+    } else if (client == 0 && rpc->end_reason == END_OPERATOR) {
+        amqp_close_for_node(a, AMQP_OPERATOR_TEXT);
     } else if (client == AMQP_REGISTRATION_CLIENT || client == 0) {
         amqp_drop(a, AMQP_LOST_TEXT);
     }

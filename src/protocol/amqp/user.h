@@ -12,6 +12,7 @@
 #define AMQP_SUSPENDED_TEXT                                                                        \
     "This node is out of contact with the leader. Reconnect to another node."
 #define AMQP_LOST_TEXT     "The leader has lost the connection's state."
+#define AMQP_OPERATOR_TEXT "An operator has closed this connection."
 #define AMQP_REVOKED_TEXT  "The access key was deleted, or its secret has changed."
 #define AMQP_REFUSED_TEXT  "Authentication failed: invalid access key, secret or mechanism."
 #define AMQP_STOPPING_TEXT "This node is shutting down. Reconnect to any node."

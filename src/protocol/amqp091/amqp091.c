@@ -321,6 +321,8 @@ deliver(struct stream *s, struct rpc_msg *rpc)
             rpc = NULL;
         else
             amqp091_call_replied(ch, rpc);
+    } else if (rpc->kind == RPC_CLOSE && index == 0 && rpc->end_reason == END_OPERATOR) {
+        amqp091_close_for_node(a, AMQP_OPERATOR_TEXT);
     } else if (rpc->kind == RPC_CLOSE &&
                (index <= AMQP091_CHANNEL_MAX || index == AMQP091_REGISTRATION)) {
         amqp091_drop(a, AMQP_LOST_TEXT);

@@ -1,9 +1,10 @@
 // Tests the changes that scripts make through RabbitMQ's management API. The requests go to a follower.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
+import { Connection } from "../lib/amqp.mjs";
 import { Api } from "../lib/api.mjs";
-import { Cluster } from "../lib/harness.mjs";
-import { closeAll, connect, get, openChannel, publish } from "./support.mjs";
+import { Cluster, until } from "../lib/harness.mjs";
+import { closeAll, connect, failure, get, openChannel, publish } from "./support.mjs";
 
 let cluster, admin, leader;
 const channel = async (vhost, key = cluster.info.access_key) =>
@@ -220,6 +221,40 @@ test("a host has a default queue type, and is deleted only when it is empty", as
   ]);
 });
 
+test("a key that may manage everything closes a connection of any node, and its messages return", async () => {
+  const weak = [await admin.withKey("watcher", "*:monitor,inspect"), await admin.withKey("partial", "shop~*:manage")];
+  const manager = await admin.withKey("manager", "*:manage");
+  const spared = await channel("shop");
+  await spared.assertQueue("closing");
+  await publish(spared, "", "closing", "job");
+  const pathOf = async (isWanted) => {
+    const { name } = await until(async () => (await read("connections")).find(isWanted));
+    return `DELETE connections/${encodeURIComponent(name)}`;
+  };
+  for (const [i, node] of cluster.info.nodes.entries()) {
+    const options = { vhost: "shop", key: cluster.info.access_key, clientProperties: { connection_name: `c${i}` } };
+    const connection = await connect(node.amqp_login, options);
+    await get(await openChannel(connection), "closing", { noAck: false });
+    const request = await pathOf(({ user_provided_name }) => user_provided_name === `c${i}`);
+    for (const api of weak) await expect([[request, undefined, 403]], api);
+    await expect([[request, undefined, 204]], manager);
+    assert.match((await failure(connection)).message, /320.*An operator has closed/);
+    await until(async () => (await ask(request)).status === 404);
+  }
+  assert.equal(String((await get(spared, "closing")).content), "job");
+
+  const others = {
+    "AMQP 1-0": await Connection.open(cluster.info.nodes[0].amqp),
+    websocket: await cluster.publisher(),
+  };
+  for (const wanted of Object.keys(others)) {
+    await expect([[await pathOf(({ protocol }) => protocol === wanted), undefined, 204]]);
+    await until(async () => !(await read("connections")).some(({ protocol }) => protocol === wanted));
+  }
+  await others.websocket.closed;
+  await expect(["x", "--node", "192.0.2.1%3A1%00"].map((name) => [`DELETE connections/${name}`, undefined, 404]));
+});
+
 test("invalid requests get a reason, and the parts that are left out name Holdfast's way", () =>
   expect([
     ["PUT queues/shop/new", "{", 400, /not valid JSON/],
@@ -248,7 +283,7 @@ test("invalid requests get a reason, and the parts that are left out name Holdfa
     ["POST exchanges/shop/events/publish", {}, 405, /holdfastctl pub/],
     ["POST queues/shop/plain/get", {}, 405, /holdfastctl msg/],
     ["POST definitions", {}, 405, /definitions apply/],
-    ["DELETE connections/x", undefined, 405, /holdfast-management/],
+    ["DELETE channels/x", undefined, 405, /holdfast-management/],
   ]));
 
 test("a page on another site can change nothing", async () => {

@@ -22,6 +22,7 @@ const STREAM_COMMANDS = [
   "management page",
   "management change",
   "management check",
+  "management close",
 ];
 const CONTROL_PATH = "/v1/control";
 // A password hash takes about 0.1 s of CPU time, so the run earns one hash in this many steps.

@@ -31,6 +31,7 @@ const ARGV = {
   "management/page": ["/api/queues"],
   "management/change": ["PUT", "/api/queues/%2F/new", "{}"],
   "management/check": ["/api/health/checks/local-alarms"],
+  "management/close": ["192.0.2.1:1"],
   "backup/stream": [],
   "backup/position": ["state", "1"],
   "queue/fence": ["orders", "status"],

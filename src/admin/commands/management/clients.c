@@ -1,5 +1,5 @@
 /* Shows the caller, connections, channels and consumers in the form of RabbitMQ's management API.
- * The rows need the same permissions as "client list" and "consumer list". */
+ * It also closes connections. The rows need the same permissions as "client list" and "consumer list". */
 #include "admin/authz.h"
 #include "admin/commands/management/walk.h"
 #include "base/minmax.h"
@@ -13,6 +13,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #define PART_CONNECTIONS "100"
 #define DETAILS_MAX      100 /* A queue with more consumers has no "consumer_details". */
@@ -202,6 +203,26 @@ void
 view_channels(struct view *v)
 {
     list_clients(v, list_channels_cb);
+}
+
+/* The name of a connection is an address, which cannot look like an option. */
+void
+view_close_connection(struct view *v)
+{
+    char address[IDENTITY_ADDRESS_BYTES + 1] = "";
+    struct slice name = v->args[0];
+    if (name.size < sizeof address)
+        memcpy(address, name.data, name.size);
+    if (v->result != NULL) {
+        v->is_detached = view_has_succeeded(v);
+        if (v->is_detached)
+            view_reply_status(v->command, 204, "");
+    } else if (name.size == 0 || strspn(address, "0123456789abcdef.:[]") != name.size) {
+        view_fail(v, EXIT_NOT_FOUND,
+                  "there is no such connection: its name is its client's address");
+    } else {
+        view_call(v, (const char *[]){"management", "close", address, NULL});
+    }
 }
 
 /* --- Consumers --- */

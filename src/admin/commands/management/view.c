@@ -235,6 +235,7 @@ static const struct route CHANGE_ROUTES[] = {
     {"DELETE operator-policies/%/*", view_delete_policy, ROUTE_OF_OPERATOR},
     {"PUT vhosts/%", view_set_host, ROUTE_PLAIN},
     {"DELETE vhosts/%", view_delete_host, ROUTE_PLAIN},
+    {"DELETE connections/*", view_close_connection, ROUTE_PLAIN},
     {NULL, NULL, ROUTE_PLAIN},
 };
 

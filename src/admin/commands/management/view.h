@@ -149,7 +149,7 @@ void view_put_listeners(struct view *v);
 view_cb view_queues, view_queue, view_exchanges, view_exchange, view_bindings, view_binding,
     view_destination_bindings, view_source_bindings, view_bindings_between;
 view_cb view_overview, view_hosts, view_host;
-view_cb view_whoami, view_connections, view_channels, view_consumers;
+view_cb view_whoami, view_connections, view_close_connection, view_channels, view_consumers;
 view_cb view_nodes, view_node, view_node_memory, view_alarms, view_local_alarms, view_readiness,
     view_quorum, view_port, view_protocol, view_certificates;
 view_cb view_declare_queue, view_delete_queue, view_purge_queue, view_declare_exchange,
