@@ -72,6 +72,13 @@ struct amqp091_block {
 bool amqp091_properties_read(struct slice encoded, struct amqp091_properties *ret);
 /* Returns the delivery mode, the priority or the timestamp, or 0 if it is absent. */
 uint64_t amqp091_property_number(const struct amqp091_properties *p, enum amqp091_property id);
+/* Returns true if the message was published with delivery mode 2. */
+static inline bool
+amqp091_is_persistent(const struct amqp091_properties *p)
+{
+    return amqp091_property_number(p, AMQP091_PROPERTY_DELIVERY_MODE) == 2;
+}
+
 /* Returns the timestamp in milliseconds, or fallback_ms if it is absent or out of range. */
 uint64_t amqp091_created_ms(const struct amqp091_properties *p, uint64_t fallback_ms);
 /* Appends encoded properties. To edit a message, read its properties, replace or zero some values,

@@ -309,7 +309,7 @@ convert_id(const struct amqp_value *id, bool is_message_id, struct bytes *out)
         for (size_t i = 0; i < 2 * id->data.size; i++)
             bytes_put_u8(
                 out,
-                (uint8_t) "0123456789ABCDEF"[id->data.data[i / 2] >> (i % 2 == 0 ? 4 : 0) & 15]);
+                (uint8_t)"0123456789ABCDEF"[id->data.data[i / 2] >> (i % 2 == 0 ? 4 : 0) & 15]);
     }
     return string_or_null(slice_of(out->data, out->size));
 }
@@ -359,7 +359,9 @@ derive_headers(struct properties *p, const struct message_source *source)
     const struct slice priority = own.values[AMQP091_PROPERTY_PRIORITY];
     const struct slice type = own.values[AMQP091_PROPERTY_TYPE];
     const struct amqp_value id = {AMQP_STRING, .data = own.values[AMQP091_PROPERTY_MESSAGE_ID]};
-    set_header_section(p, source->durability == 2,
+    set_header_section(p,
+                       source->attributes_kind == ATTRIBUTES_AMQP091 ? amqp091_is_persistent(&own)
+                                                                     : source->durability == 2,
                        priority.size > 0 ? priority.data[0] : amqp_priority_of(source->priority));
     if (id.data.size > 0) {
         p->headers[JMS_MESSAGE_ID] = convert_id(&id, true, &p->message_id);

@@ -375,6 +375,12 @@ declaration_takes_default_type(const struct api_request *r)
            !find_change(r, slice_from_text(METADATA_AUTO_DELETE), &value);
 }
 
+bool
+declaration_is_quorum(struct slice map)
+{
+    return slice_equal_text(metadata_attribute(map, QUEUE_TYPE_ARGUMENT), "quorum");
+}
+
 void
 declaration_put_default_quorum(struct bytes *changes)
 {

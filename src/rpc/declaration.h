@@ -102,6 +102,8 @@ const char *declaration_check_argument(const char *name, struct argument value);
 const char *declaration_attribute_name(const char *name);
 /* Returns true if r declares a queue that may be a quorum queue, and states no type. */
 bool declaration_takes_default_type(const struct api_request *r);
+/* Returns true if this is the metadata of a quorum queue, by its declaration or by its host's default. */
+bool declaration_is_quorum(struct slice map);
 /* Adds the attributes of a quorum queue whose clients may declare either type or none. */
 void declaration_put_default_quorum(struct bytes *changes);
 

@@ -95,6 +95,7 @@ struct observation {
     enum task_type task;
     bool is_replayed, is_volatile, is_dead, is_finished, is_connection, is_by_server;
     bool is_polled, is_leased;
+    bool needs_sync;     /* The arriving message has durability 2. */
     bool is_unconfirmed; /* The server has accepted the ack only by leaving its channel open. */
 };
 

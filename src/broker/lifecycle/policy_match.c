@@ -113,7 +113,7 @@ policy_may_match(const struct stored_policy *p, const struct queue *q)
 static enum policy_target
 target_of(struct slice stored_name, struct slice map)
 {
-    bool is_quorum = slice_equal_text(metadata_attribute(map, QUEUE_TYPE_ARGUMENT), "quorum");
+    bool is_quorum = declaration_is_quorum(map);
     return name_is_topic(stored_name) ? TARGET_EXCHANGE
            : is_quorum                ? TARGET_QUORUM
                                       : TARGET_CLASSIC;

@@ -24,7 +24,9 @@
 #include "queue/message/dedup.h"
 #include "queue/message/outcomes.h"
 #include "queue/message/producer.h"
+#include "queue/metadata.h"
 #include "queue/topic/topic.h"
+#include "rpc/declaration.h"
 
 #include <assert.h>
 
@@ -134,6 +136,9 @@ publish_message(struct broker *b,
     struct blob *body = publish->body;
     const struct message_fields *f = &publish->fields;
     uint32_t body_size = body->size - f->key_size - f->attributes_size - f->job_size;
+    /* As in RabbitMQ, a quorum queue syncs every message. fanout_publish() does so for topics. */
+    if (f->durability == 1 && declaration_is_quorum(metadata_slice(q->metadata)))
+        publish->fields.durability = 2;
     struct record_publish record = {
         .id = clock_message_id(&b->clock),
         .order = q->next_order,

@@ -25,9 +25,11 @@
 #include "filter/form.h"
 #include "queue/import.h"
 #include "queue/message/message_source.h"
+#include "queue/metadata.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
+#include "rpc/declaration.h"
 #include "rpc/exchange.h"
 
 #include <assert.h>
@@ -468,6 +470,21 @@ add_matches(struct broker *b, struct leader_queue *lq)
     batch_add(b, lq, &record);
 }
 
+/* Returns true if a quorum queue gets the message that was just checked, now or in a catch-up. */
+static bool
+reaches_quorum_queue(const struct broker *b, const struct leader_queue *lq)
+{
+    bool is_exchange = topic_is_exchange(lq->queue);
+    for (uint32_t i = 0, count = receiver_count(b, lq); i < count; i++) {
+        const struct subscription *sub = is_exchange ? NULL : lq->queue->topic->readers[i];
+        const struct queue *q =
+            sub != NULL && sub->fields.position.is_behind ? sub->queue : receiver_at(b, lq, i);
+        if (q != NULL && declaration_is_quorum(metadata_slice(q->metadata)))
+            return true;
+    }
+    return false;
+}
+
 void
 fanout_publish(struct broker *b,
                struct leader_queue *lq,
@@ -504,6 +521,8 @@ fanout_publish(struct broker *b,
     lq->fanout.matched_body = NULL;
     if (!is_exchange)
         p->order = leave_full_ones_behind(b, lq, tenant, &p->fields);
+    if (p->fields.durability == 1 && reaches_quorum_queue(b, lq))
+        p->fields.durability = 2; /* All copies share one record. */
     p->envelope = envelope_write(envelope, t->end.sequence, labels,
                                  subscriber_container_to_archive(b, q), slice_from_text(""));
     p->fields.envelope_size = (uint16_t)p->envelope.size;

@@ -540,11 +540,12 @@ put_converted(struct bytes *out, const struct delivery *d)
     const struct message_fields *f = &d->fields;
     const struct slice block = content_amqp091_block(d->body, f);
     struct amqp091_properties own = {0};
-    if (block.size > 0 && f->form != FORM_SNS)
+    const bool has_own = block.size > 0 && f->form != FORM_SNS;
+    if (has_own)
         own = amqp091_block_properties(block);
     const struct slice priority = own.values[AMQP091_PROPERTY_PRIORITY];
     const struct amqp_header header = {
-        .is_durable = f->durability == 2,
+        .is_durable = has_own ? amqp091_is_persistent(&own) : f->durability == 2,
         .priority = priority.size > 0 ? priority.data[0]
                                       : amqp_priority_of(message_fields_published_priority(f)),
         .ttl_ms = f->ttl_kind == TTL_WAIT_SECS ? 0 : f->ttl_ms - (f->ttl_kind == TTL_WAIT),

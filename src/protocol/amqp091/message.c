@@ -34,7 +34,7 @@ amqp091_message_publish(const struct amqp091_block *block,
         return ST_INVALID;
     /* protocol/content decides whether the body is text, if another protocol asks for it. */
     fields->type = BODY_RAW_TEXT;
-    fields->durability = amqp091_property_number(p, AMQP091_PROPERTY_DELIVERY_MODE) == 2 ? 2 : 1;
+    fields->durability = amqp091_is_persistent(p) ? 2 : 1;
     if (priority.size > 0)
         message_fields_set_rank(fields, priority.data[0]);
     fields->attributes_kind = ATTRIBUTES_AMQP091;

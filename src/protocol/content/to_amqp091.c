@@ -122,7 +122,10 @@ read_sections(struct derived *d, struct slice message)
     struct amqp_sections sections;
     if (!amqp_sections_read(message, &sections))
         return;
-    struct amqp_fields f = amqp_fields_of(&sections.properties);
+    struct amqp_fields f = amqp_fields_of(&sections.header);
+    /* The durability does not show the mode, because a quorum queue raises it. */
+    d->delivery_mode = amqp_next_bool(&f) ? 2 : 1;
+    f = amqp_fields_of(&sections.properties);
     struct amqp_value id = amqp_next(&f);
     if (id.type == AMQP_UUID) {
         set_uuid(d, id.data.data);

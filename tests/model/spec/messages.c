@@ -222,6 +222,9 @@ see_arrival(struct object *q, const struct observation *o)
     }
     REQUIRE(!o->is_volatile || c->content.is_volatile, "Honest", "message %u is not durable in %s",
             o->serial, q->name);
+    REQUIRE(!q->is_quorum || o->needs_sync || o->is_volatile || c->cause > COPIED ||
+                c->entry != NULL,
+            "Durable", "message %u has durability 1 in the quorum queue %s", o->serial, q->name);
     c->content.is_volatile = o->is_volatile;
     c->number = o->copy;
     c->id = o->id;

@@ -159,6 +159,7 @@ add_arrival(const struct queue *q, const struct listed *m, bool is_replayed)
     struct change c = change_of(SAW_ARRIVAL, q, NULL, m);
     c.observation.is_replayed = is_replayed;
     c.observation.is_volatile = m->is_volatile;
+    c.observation.needs_sync = m->needs_sync;
     add(c);
     coverage_count_settings(q);
 }

@@ -37,7 +37,7 @@ put_queue(struct view *v, struct object o)
 {
     const struct queue *q = o.queue;
     struct slice map = metadata_slice(q->metadata);
-    bool is_quorum = slice_equal_text(metadata_attribute(map, QUEUE_TYPE_ARGUMENT), "quorum");
+    bool is_quorum = declaration_is_quorum(map);
     put_declaration(v, o);
     json_put_bool(&v->w, "exclusive", metadata_has(map, METADATA_EXCLUSIVE));
     json_put_string(&v->w, "type", is_quorum ? "quorum" : "classic");
