@@ -21,6 +21,7 @@
 #include "broker/core/leader_queue.h"
 #include "broker/core/outbox.h"
 #include "broker/core/producer.h"
+#include "broker/core/stats_levels.h"
 #include "broker/core/timer.h"
 #include "broker/delivery/ack_timeout.h"
 #include "broker/delivery/backlog_expiry.h"

@@ -47,10 +47,12 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/core/lifetime.c src/broker/core/lifetime.h \
 	src/broker/core/memory.c src/broker/core/memory.h \
 	src/broker/core/message_history.c src/broker/core/message_history.h \
+	src/broker/core/outages.c src/broker/core/outages.h \
 	src/broker/core/outbox.c src/broker/core/outbox.h \
 	src/broker/core/producer.c src/broker/core/producer.h \
 	src/broker/core/reads.c src/broker/core/reads.h \
 	src/broker/core/reply_log.c src/broker/core/reply_log.h \
+	src/broker/core/stats_levels.c src/broker/core/stats_levels.h \
 	src/broker/core/time_offset.c src/broker/core/time_offset.h \
 	src/broker/core/timer.c src/broker/core/timer.h \
 	src/broker/core/timers.def \

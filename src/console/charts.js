@@ -97,7 +97,7 @@ const GAP_SHADING = {
   beforeDraw({ ctx, chartArea, scales: { x } }, _, { periods = [] }) {
     ctx.fillStyle = `${cssValue("--faint")}66`;
     for (const [start, end] of periods.map((times) => times.map((time) => x.getPixelForValue(time))))
-      ctx.fillRect(start, chartArea.top, Math.max(1, end - start), chartArea.height);
+      ctx.fillRect(start, chartArea.top, Math.max(2, end - start), chartArea.height);
   },
 };
 
@@ -404,14 +404,26 @@ export function queueCharts(queue, keepsDead) {
   );
 }
 
-/** Returns the period of one step in a reply of "stats history", such as "5 Jan 02:00–02:05". */
-export function stepPeriod({ from_ms, step_ms }, index) {
-  const start = from_ms + index * step_ms;
-  return `${dayOfMonth(start)} ${hourAndMinute(start)}–${hourAndMinute(start + step_ms)}`;
+const OFFSET = new Intl.DateTimeFormat("en-GB", { timeZoneName: "shortOffset" });
+
+/**
+ * Returns a period such as "5 Jan 02:00–02:05". Near a change of daylight saving time, a local time can occur twice or
+ * run backwards, so it then has its offset from UTC.
+ */
+export function minutePeriod(from, to) {
+  const isAmbiguous = new Date(from - HOUR).getTimezoneOffset() !== new Date(to + HOUR).getTimezoneOffset();
+  const zone = (time) => OFFSET.formatToParts(time).find(({ type }) => type === "timeZoneName").value;
+  const label = (time) => (isAmbiguous ? `${hourAndMinute(time)} ${zone(time)}` : hourAndMinute(time));
+  const endDay = dayOfMonth(to - MINUTE) === dayOfMonth(from) || to - from < MINUTE ? "" : `${dayOfMonth(to)} `;
+  return `${dayOfMonth(from)} ${label(from)}–${endDay}${label(to)}`;
 }
 
-/** Returns the periods without values that follow the first value. */
-function gapsOf({ from_ms, step_ms, steps: { backlog } }) {
+/** Returns the period of one step in a reply of "stats history". */
+export const stepPeriod = ({ from_ms, step_ms }, index) =>
+  minutePeriod(from_ms + index * step_ms, from_ms + (index + 1) * step_ms);
+
+/** Returns the outages, and the other periods without values that follow the first value. */
+export function gapsOf({ from_ms, step_ms, outages = [], steps: { backlog } }) {
   const gaps = [];
   for (let index = 1; index < backlog.length; index++) {
     if (backlog[index] !== null) continue;
@@ -419,7 +431,8 @@ function gapsOf({ from_ms, step_ms, steps: { backlog } }) {
     if (backlog[index - 1] !== null) gaps.push([start, start + step_ms]);
     else if (gaps.length > 0) gaps.at(-1)[1] += step_ms;
   }
-  return gaps;
+  const known = outages.map((outage) => [Math.max(outage.from_ms, from_ms), outage.to_ms]);
+  return [...known, ...gaps.filter(([start, end]) => !known.some(([from, to]) => from <= start && end <= to))];
 }
 
 /**

@@ -1,15 +1,17 @@
 // The history of one queue or of all queues, from "stats history". The range is the last part of the page's address.
 import { ApiError, maySee, runCommand } from "./api.js";
-import { historyCharts, stepPeriod } from "./charts.js";
+import { gapsOf, historyCharts, minutePeriod, stepPeriod } from "./charts.js";
 import { isLive } from "./connection.js";
 import { h } from "./dom.js";
 import { MINUTE, SECOND, capitalize, clock, count, date, number } from "./format.js";
-import { buttonRow, closeButton, localButton, queueLink, section } from "./parts.js";
-import { draw, openDialog } from "./screen.js";
+import { localButton, section } from "./parts.js";
+import { draw } from "./screen.js";
 
 const RANGES = { hour: "hour", day: "24 hours", week: "7 days", month: "30 days" };
 const RELOAD_INTERVAL = MINUTE; // The server reads files for each request.
 const RETRY_INTERVAL = 5 * SECOND;
+const LOAD_TIMEOUT = 2 * MINUTE; // A sum reads every queue.
+const MAX_OUTAGES = 5;
 
 export const isRange = (text) => Object.hasOwn(RANGES, text);
 
@@ -27,25 +29,28 @@ function summary(history, isSum) {
   );
 }
 
-/** Says which queues a sum covers. */
-function scope({ queues, queue_count: all, complete }) {
-  if (complete) return h("p.soft", all === 1 ? "There is one queue." : `The sum of all ${number(all)} queues.`);
-  const title = `The ${queues.length} busiest queues`;
-  const names = () => queues.map((name, index) => [index > 0 && ", ", queueLink(name)]);
-  const show = () => openDialog({ title, view: () => [h("p", names()), buttonRow(closeButton("Close"))] });
-  return h(
-    "p.soft",
-    `The sum of the ${queues.length} busiest of ${number(all)} queues. `,
-    localButton("Show which", show, { class: "link accent" }),
+const scope = ({ queue_count: all }) =>
+  h("p.soft", all === 1 ? "There is one queue." : `The sum of all ${number(all)} queues.`);
+
+function outageList({ outages = [] }) {
+  const periods = outages.slice(-MAX_OUTAGES).map(({ from_ms, to_ms }) => minutePeriod(from_ms, to_ms));
+  const earlier = outages.length - periods.length;
+  return (
+    outages.length > 0 &&
+    h(
+      "p",
+      `The cluster had no leader: ${periods.join(", ")}${earlier > 0 ? `, and ${count(earlier, "time")} before` : ""}.`,
+    )
   );
 }
 
-function notes({ steps, from_ms, step_ms, at_ms }, isSum) {
+function notes(history, isSum) {
+  const { steps, from_ms, step_ms, at_ms } = history;
   const first = steps.backlog.findIndex((value) => value !== null);
   return h(
     "small",
     first > 0 && `Recorded since ${date(from_ms + first * step_ms)}. `,
-    steps.backlog.includes(null, first) && "Nothing was recorded in the grey periods, for example without a leader. ",
+    gapsOf(history).length > 0 && "Nothing was recorded in the grey periods. ",
     isSum && "Each step adds up the highest or lowest values of the queues. ",
     isSum && "Dead letters that went to another queue count as backlog. ",
     `Times are local. Updated at ${clock(at_ms)}.`,
@@ -66,7 +71,7 @@ export function historySection({ queue, address, range: chosen }) {
 
   async function load(range, holder) {
     const own = (request = { range, holder, nextAt: Infinity });
-    const historyOf = (name) => runCommand("stats/history", { queue: name, range });
+    const historyOf = (name) => runCommand("stats/history", { queue: name, range }, AbortSignal.timeout(LOAD_TIMEOUT));
     const ofHolder = holder && maySee(holder) && historyOf(holder).catch(() => null);
     const result = await Promise.all([historyOf(queue), ofHolder]).then(
       ([history, held]) => ({ range, history, held }),
@@ -98,6 +103,7 @@ export function historySection({ queue, address, range: chosen }) {
     return [
       error && h("p.soft", `The history could not be updated. ${error.message}`),
       summary(history, !queue),
+      outageList(history),
       !queue && scope(history),
       historyCharts(history, holder, held),
       notes(history, !queue),

@@ -129,6 +129,22 @@ add_row(struct state *s, struct stats_history *history, const struct stats_histo
     stats_history_add(history, row);
 }
 
+/* Takes ownership of copy. */
+static void
+replace_history(struct state *s, struct stats_history **history, struct stats_history *copy)
+{
+    struct undo_record *undo = undo_log_add(s, UNDO_TRIM);
+    struct stats_history *old = *history;
+    s->work_steps += old->row_count * WORK_VISIT_STEPS;
+    *history = copy;
+    if (undo != NULL) {
+        undo->history.history = old;
+        undo->history.field = history;
+    } else {
+        stats_history_free(old);
+    }
+}
+
 struct stats_history_row
 queue_stats_row(const struct queue *q, const struct record_stats_row *row)
 {
@@ -139,7 +155,9 @@ queue_stats_row(const struct queue *q, const struct record_stats_row *row)
     /* A total falls if a failover has lost durability-0 messages. */
     for (enum stats_count i = 0; i < STATS_COUNTS; i++)
         stored.columns[STATS_FIRST_COUNT + i] = excess_u64(row->totals[i], q->stats_totals[i]);
-    stored.columns[q->stats->columns - 1] = q->settings[SETTING_STATS_FREQUENCY_SECS];
+    stored.columns[min_u64(q->stats->columns - 1, STATS_INTERVAL)] =
+        q->settings[SETTING_STATS_FREQUENCY_SECS];
+    memcpy(stored.columns + STATS_FIRST_SWING, row->swings, sizeof row->swings);
     return stored;
 }
 
@@ -147,7 +165,12 @@ void
 queue_add_stats(struct state *s, struct queue *q, const struct record_stats_row *row)
 {
     const struct stats_history_row stored = queue_stats_row(q, row);
+    for (enum stats_level i = 0; i < STATS_LEVELS; i++)
+        if (row->swings[i] != 0 && q->stats->columns == STATS_STORED_COLUMNS)
+            replace_history(s, &q->stats, stats_history_widen(q->stats, STATS_WIDE_COLUMNS));
     add_row(s, q->stats, &stored);
+    UNDO_SAVE(s, q->extremes);
+    q->extremes = (struct stats_extremes){0};
     UNDO_SAVE(s, q->stats_totals);
     memcpy(q->stats_totals, row->totals, sizeof row->totals);
 }
@@ -166,16 +189,7 @@ queue_add_usage(struct state *s, struct queue *q, const struct record_usage_row 
 static void
 keep_rows(struct state *s, struct stats_history **history, uint32_t count)
 {
-    struct undo_record *undo = undo_log_add(s, UNDO_TRIM);
-    struct stats_history *old = *history;
-    s->work_steps += old->row_count * WORK_VISIT_STEPS;
-    *history = stats_history_tail(old, count);
-    if (undo != NULL) {
-        undo->history.history = old;
-        undo->history.field = history;
-    } else {
-        stats_history_free(old);
-    }
+    replace_history(s, history, stats_history_tail(*history, count));
 }
 
 void

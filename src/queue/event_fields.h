@@ -129,7 +129,11 @@ enum events_list {
     X(EVENT_POLICY_DELETE, 1, "policy.delete", EVENTS_AUDIT) \
     X(EVENT_POLICY_APPLY, 1, "policy.apply", EVENTS_AUDIT) \
     X(EVENT_HOST_SET, 1, "vhost.set", EVENTS_AUDIT) \
-    X(EVENT_HOST_DELETE, 1, "vhost.delete", EVENTS_AUDIT)
+    X(EVENT_HOST_DELETE, 1, "vhost.delete", EVENTS_AUDIT) \
+    X(EVENT_CONSUMER_END, 2, "consumer.end", EVENTS_AUDIT) \
+    X(EVENT_STEP_DOWN, 2, "cluster.step_down", EVENTS_AUDIT) \
+    X(EVENT_RESCHEDULE, 2, "msg.reschedule", EVENTS_AUDIT) \
+    X(EVENT_BACKUP_RECORD, 2, "backup.record", EVENTS_AUDIT)
 
 enum event_action {
 #define X(constant, since, name, lists) constant,

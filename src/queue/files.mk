@@ -23,6 +23,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/shared_settings.c src/queue/shared_settings.h \
 	src/queue/state.c src/queue/state.h \
 	src/queue/state_check.c \
+	src/queue/stats_extremes.c src/queue/stats_extremes.h \
 	src/queue/stats_history.c src/queue/stats_history.h \
 	src/queue/subset.c src/queue/subset.h \
 	src/queue/task.c src/queue/task.h \

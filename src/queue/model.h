@@ -56,8 +56,8 @@ struct delivery_info {
     /* The number of failed deliveries that count towards max-deliveries=auto, up to
      * LIMIT_RETRIES. It restarts at 0 in a dead-letter queue and after a redrive. */
     uint16_t retries;
-    uint16_t
-        renewed_rounding_ms : 10; /* What the rounding has added to renewed_secs, up to 1000. */
+    uint16_t renewed_rounding_ms
+        : 10; /* What the rounding has added to renewed_secs, up to 1000. */
     /* True if the message is leased, and an earlier message with the same ordered key has
      * failed during this lease. If the lease ends without a delete, the delivery does not
      * count (queue/message/requeue.c). In a waiting message, true if its last lease was not counted
@@ -391,6 +391,8 @@ struct queue {
     struct stats_history *usage;
     uint64_t failed_deliveries;          /* The sum of the LEDGER_ADD records. */
     uint64_t stats_totals[STATS_COUNTS]; /* The totals of the last STATS_ROW record. */
+    struct stats_extremes extremes;      /* See queue/stats_extremes.h. */
+    uint64_t lag_noted_ms;               /* When the lag last counted for them. Not replicated. */
     struct queue_outcomes *outcomes;     /* See queue/message/outcomes.h. May be NULL. */
     struct list_node in_unscanned;       /* The node in state->unscanned or state->scanning. */
     struct list *unscanned; /* Points to state->unscanned. NULL while the queue is deleted. */

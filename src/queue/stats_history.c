@@ -4,6 +4,7 @@
 #include "queue/stats_history.h"
 
 #include "base/mem.h"
+#include "queue/stats_extremes.h"
 
 #include <assert.h>
 #include <string.h>
@@ -14,6 +15,8 @@
 #define UNCACHED_ROWS  4
 /* The decoder's limit, which is far above what a leader keeps in memory. */
 #define ROWS_MAX_BYTES (1u << 20)
+
+static_assert(STATS_WIDE_COLUMNS <= STATS_HISTORY_COLUMNS_MAX);
 
 struct stats_history *
 stats_history_new(uint32_t columns)
@@ -118,10 +121,10 @@ stats_history_remove_last(struct stats_history *h)
     h->rows.size -= reader_left(&r);
 }
 
-struct stats_history *
-stats_history_tail(const struct stats_history *h, uint32_t count)
+static struct stats_history *
+copy_rows(const struct stats_history *h, uint32_t count, uint32_t columns)
 {
-    struct stats_history *tail = stats_history_new(h->columns);
+    struct stats_history *tail = stats_history_new(columns);
     struct reader r = reader_of(stats_history_rows(h));
     struct stats_history_row row = {0};
     tail->first_day = h->first_day;
@@ -129,6 +132,19 @@ stats_history_tail(const struct stats_history *h, uint32_t count)
         if (left <= count)
             stats_history_add(tail, &row);
     return tail;
+}
+
+struct stats_history *
+stats_history_tail(const struct stats_history *h, uint32_t count)
+{
+    return copy_rows(h, count, h->columns);
+}
+
+struct stats_history *
+stats_history_widen(const struct stats_history *h, uint32_t columns)
+{
+    assert(columns > h->columns);
+    return copy_rows(h, h->row_count, columns);
 }
 
 void
@@ -156,18 +172,21 @@ stats_block_new(const struct stats_history *stats, const struct stats_history *u
     struct bytes out = {0};
     bytes_put_block(&out, stats_history_rows(stats));
     bytes_put_block(&out, stats_history_rows(usage));
+    if (stats->columns == STATS_WIDE_COLUMNS)
+        bytes_put_u8(&out, STATS_EXTREMES_SINCE);
     struct blob *block = blob_copy(slice_of(out.data, out.size));
     bytes_fini(&out);
     return block;
 }
 
 struct slice
-stats_block_rows(struct slice block, bool is_usage)
+stats_block_rows(struct slice block, bool is_usage, bool *ret_is_wide)
 {
     struct reader r = reader_of(block);
     struct slice stats = read_block(&r, ROWS_MAX_BYTES);
     struct slice usage = read_block(&r, ROWS_MAX_BYTES);
-    if (!reader_done(&r))
+    *ret_is_wide = reader_left(&r) > 0;
+    if ((*ret_is_wide && read_u8(&r) != STATS_EXTREMES_SINCE) || !reader_done(&r))
         return slice_of(NULL, 0);
     return is_usage ? usage : stats;
 }

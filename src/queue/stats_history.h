@@ -6,15 +6,15 @@
  * begins with a repetition of that row. A block can therefore be interpreted on its own, and a
  * reader can tell if rows are missing before it.
  *
- * In a queue's histories, the last column is the interval between rows in seconds that was set when
- * the row was added. This module does no I/O. */
+ * In a queue's histories, one column is the interval between rows in seconds that was set when the
+ * row was added. This module does no I/O. */
 #ifndef HF_QUEUE_STATS_HISTORY_H
 #define HF_QUEUE_STATS_HISTORY_H
 
 #include "base/blob.h"
 #include "base/bytes.h"
 
-#define STATS_HISTORY_COLUMNS_MAX 15
+#define STATS_HISTORY_COLUMNS_MAX 18
 #define STATS_ROW_MAX_BYTES       (10u * (STATS_HISTORY_COLUMNS_MAX + 1))
 
 struct stats_history_row {
@@ -50,6 +50,9 @@ void stats_history_remove_last(struct stats_history *h);
 /* Returns a copy of h with at most its newest `count` rows. The caller owns the copy. */
 struct stats_history *stats_history_tail(const struct stats_history *h, uint32_t count);
 
+/* Returns a copy of h that has more columns, which are 0. The caller owns the copy. */
+struct stats_history *stats_history_widen(const struct stats_history *h, uint32_t columns);
+
 /* Returns the encoded rows, borrowed from h. */
 struct slice stats_history_rows(const struct stats_history *h);
 
@@ -68,7 +71,7 @@ enum status stats_history_decode(struct stats_history *h, struct reader *r) MUST
 struct blob *stats_block_new(const struct stats_history *stats, const struct stats_history *usage);
 
 /* Returns the encoded usage or statistics rows of a block, borrowed from it. They are empty if the
- * block is malformed. */
-struct slice stats_block_rows(struct slice block, bool is_usage);
+ * block is malformed. Sets *ret_is_wide if its statistics have STATS_WIDE_COLUMNS. */
+struct slice stats_block_rows(struct slice block, bool is_usage, bool *ret_is_wide);
 
 #endif

@@ -49,12 +49,12 @@ export class Tab {
   errors = [];
   examined = 0;
 
-  static async open(browser, url) {
+  static async open(browser, url, timezoneId = "Asia/Kolkata") {
     const tab = new Tab();
     const context = await browser.newContext({
       viewport: DESKTOP,
       ignoreHTTPSErrors: true,
-      timezoneId: "Asia/Kolkata",
+      timezoneId,
       reducedMotion: "reduce",
     });
     context.setDefaultTimeout(WAIT_MS);

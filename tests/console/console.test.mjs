@@ -1034,13 +1034,10 @@ describe("the console", () => {
     await page.route("**/v1/stats/history", async (route) => {
       const reply = await (await route.fetch()).json();
       for (const name in reply.steps) reply.steps[name] = values;
-      await route.fulfill({ json: { ...reply, from_ms: Date.UTC(2026, 10, 30, 20), complete: false } });
+      await route.fulfill({ json: { ...reply, from_ms: Date.UTC(2026, 10, 30, 20) } });
     });
     t.after(() => page.unrouteAll({ behavior: "ignoreErrors" }));
-    await tab.visit("overview/hour", /busiest of .* Nothing was recorded/);
-    await tab.click("Show which");
-    await tab.sees(/^The \d+ busiest queues \w/);
-    await tab.answer("Close");
+    await tab.visit("overview/hour", /Nothing was recorded/);
     const chart = page.getByRole("group", { name: "Chart: Backlog" });
     for (let presses = 0; presses < 2; presses++) await chart.press("ArrowLeft");
     await tab.sees("Backlog 1 Dec 01:50–01:55 Highest –");

@@ -1,5 +1,5 @@
-/* Implements "stats history". The command chooses its queues in one pass over all queues, and then
- * reads them one after another. Both parts take as many turns of the work budget as they need.
+/* Implements "stats history". The command reads its queues one after another, in as many turns of the
+ * work budget as it needs.
  *
  * Like the other commands for statistics (diagnostics.c), it does not wait for a barrier. */
 #include "admin/args.h"
@@ -40,10 +40,9 @@ static const struct {
 struct history {
     const struct range *range;
     uint64_t at_ms;
-    uint64_t next_queue; /* The number at which the choice continues, or UINT64_MAX after it. */
-    struct ranking chosen;
-    uint64_t used_count; /* The queues that may have a value other than 0. */
-    uint32_t read_count;
+    uint64_t next_queue; /* The number at which the search continues, or UINT64_MAX after it. */
+    uint64_t reading;    /* The number of the queue that is being read, or 0. */
+    struct ranking busiest;
     struct stats_series series;
 };
 
@@ -64,7 +63,7 @@ history_of(struct command *command)
         if (strcmp(command->options.range, RANGES[i].name) == 0)
             h->range = &RANGES[i];
     h->at_ms = command_now_ms(command);
-    h->chosen.max = RANKING_MAX;
+    h->busiest.max = RANKING_MAX;
     stats_series_init(&h->series, command_broker(command), h->range->secs, h->range->step_secs);
     command->context = h;
     command->context_fini_cb = history_fini_cb;
@@ -82,45 +81,35 @@ is_summed(const struct command *command, const struct queue *q)
             slice_equal(virtual_host_of(q->name), command_host(command)));
 }
 
-/* Ranks a queue by all messages that it has ever had, because those of the range are on disk. Unused
- * queues come last, and temporary queues just before them. */
+/* Makes q the next queue to read. The reply names the queues that have ever had the most messages,
+ * with temporary queues last. */
 static void
-offer(struct history *h, const struct queue *q)
+choose(struct history *h, const struct queue *q)
 {
-    bool is_used = !stats_series_is_empty_for(&h->series, q);
     uint64_t score =
-        declared_is_temporary(q) ? 1 : 2 + q->ledger.entered + q->volatile_ledger.entered;
-    h->used_count += is_used;
-    ranking_offer(&h->chosen, (struct ranked){.score = is_used ? score : 0, .queue = q->number});
-}
-
-/* Continues the pass over all queues. Returns true if it is complete. */
-static bool
-choose_queues(const struct command *command, struct history *h)
-{
-    const struct state *s = command_state(command);
-    const struct broker *b = command_broker(command);
-    const struct queue *q = state_queue_resume(s, h->next_queue);
-    for (; q != NULL && work_may_continue(b); q = state_queue_after(s, q)) {
-        if (is_summed(command, q))
-            offer(h, q);
-        work_charge(b, WORK_DECISION_STEPS);
-    }
-    h->next_queue = q != NULL ? q->number : UINT64_MAX;
-    return q == NULL;
+        declared_is_temporary(q) ? 0 : 1 + q->ledger.entered + q->volatile_ledger.entered;
+    ranking_offer(&h->busiest, (struct ranked){.score = score, .queue = q->number});
+    h->reading = q->number;
 }
 
 static enum status
-read_queues(const struct broker *b, struct history *h)
+read_queues(const struct command *command, struct history *h)
 {
-    for (; h->read_count < h->chosen.count; h->read_count++) {
-        enum status status = work_may_continue(b)
-                                 ? stats_series_add(&h->series, h->chosen.top[h->read_count].queue)
-                                 : ST_AGAIN;
+    const struct broker *b = command_broker(command);
+    while (work_may_continue(b)) {
+        enum status status = h->reading != 0 ? stats_series_add(&h->series, h->reading) : ST_OK;
         if (status != ST_OK)
             return status;
+        h->reading = 0;
+        const struct queue *q = state_queue_resume(command_state(command), h->next_queue);
+        if (q == NULL)
+            return ST_OK;
+        h->next_queue = q->number + 1;
+        if (is_summed(command, q))
+            choose(h, q);
+        work_charge(b, WORK_DECISION_STEPS);
     }
-    return ST_OK;
+    return ST_AGAIN;
 }
 
 /* --- The reply --- */
@@ -141,7 +130,7 @@ put_values(struct json_writer *w, const struct stats_series *series)
     for (enum series_value value = 0; value < SERIES_VALUES; value++) {
         json_array_begin(w, VALUES[value].name);
         for (uint32_t i = 0; i < series->step_count; i++) {
-            if (stats_series_is_gap(&series->steps[i]))
+            if (series->steps[i].is_gap)
                 json_put_raw(w, NULL, slice_from_text("null"));
             else
                 json_put_u64(w, NULL, series->steps[i].values[value]);
@@ -163,14 +152,14 @@ print_values(struct bytes *out, const struct stats_series *series)
     bytes_printf(out, "%-16s", "FROM (UTC)");
     for (enum series_value value = 0; value < SERIES_VALUES; value++)
         bytes_printf(out, " %9s", VALUES[value].heading);
-    while (i < series->step_count && stats_series_is_gap(&series->steps[i]))
+    while (i < series->step_count && series->steps[i].is_gap)
         i++;
     for (; i < series->step_count; i++) {
         const struct value_text time =
             command_time(1000 * (series->from_secs + i * series->step_secs));
         bytes_printf(out, "\n%.10s %.5s", time.text, time.text + sizeof "2026-11-30");
         for (enum series_value value = 0; value < SERIES_VALUES; value++) {
-            if (stats_series_is_gap(&series->steps[i]))
+            if (series->steps[i].is_gap)
                 bytes_printf(out, " %9s", "-");
             else
                 bytes_printf(out, " %9" PRIu64, series->steps[i].values[value]);
@@ -182,28 +171,17 @@ print_values(struct bytes *out, const struct stats_series *series)
 }
 
 static void
-print_scope(struct bytes *out, const struct history *h)
+reply(struct command *command, struct history *h)
 {
-    if (h->used_count > h->chosen.count)
-        bytes_printf(out,
-                     "\nthis is the sum of the %" PRIu32 " busiest of %" PRIu64
-                     " queues, which --json names",
-                     h->chosen.count, h->chosen.offered);
-    else
-        bytes_printf(out, "\nthis is the sum of all queues (%" PRIu64 ")", h->chosen.offered);
-}
-
-static void
-reply(struct command *command, const struct history *h)
-{
+    stats_series_sum_up(&h->series);
     struct json_writer w = command_begin_json(command);
     json_put_string(&w, "range", h->range->name);
     json_put_u64(&w, "at_ms", h->at_ms);
     json_put_u64(&w, "from_ms", 1000 * h->series.from_secs);
     json_put_u64(&w, "step_ms", 1000 * h->series.step_secs);
     json_array_begin(&w, "queues");
-    for (uint32_t i = 0; i < h->chosen.count; i++) {
-        const struct queue *q = state_queue(command_state(command), h->chosen.top[i].queue);
+    for (uint32_t i = 0; i < h->busiest.count; i++) {
+        const struct queue *q = state_queue(command_state(command), h->busiest.top[i].queue);
         if (q != NULL && !caller_may_see(command, q)) { /* A permission was revoked meanwhile. */
             command_fail_code(command, FAILURE_DENIED);
             return;
@@ -212,13 +190,14 @@ reply(struct command *command, const struct history *h)
             json_put_string(&w, NULL, q->name);
     }
     json_array_end(&w);
-    json_put_u64(&w, "queue_count", h->chosen.offered);
-    json_put_bool(&w, "complete", h->used_count <= h->chosen.count);
+    json_put_u64(&w, "queue_count", h->busiest.offered);
+    json_put_bool(&w, "complete", true);
     put_values(&w, &h->series);
     json_object_end(&w);
     print_values(&command->text, &h->series);
     if (command->options.queue == NULL)
-        print_scope(&command->text, h);
+        bytes_printf(&command->text, "\nthis is the sum of all queues (%" PRIu64 ")",
+                     h->busiest.offered);
     work_charge(command_broker(command), h->series.step_count * 4 * WORK_DECISION_STEPS);
     command_done(command);
 }
@@ -234,7 +213,7 @@ choose_named(struct command *command, struct history *h)
         command_fail_code(command, FAILURE_IS_TOPIC);
         return false;
     }
-    offer(h, q);
+    choose(h, q);
     h->next_queue = UINT64_MAX;
     return true;
 }
@@ -246,7 +225,7 @@ handle_stats_history(struct command *command)
     struct history *h = history_of(command);
     if (command->options.queue != NULL && h->next_queue == 0 && !choose_named(command, h))
         return;
-    enum status status = choose_queues(command, h) ? read_queues(b, h) : ST_AGAIN;
+    enum status status = read_queues(command, h);
     if (status == ST_CLOSED)
         command_fail(command, EXIT_NO_LEADER, "the leader has just changed: try again");
     else if (status == ST_AGAIN && !work_may_continue(b))

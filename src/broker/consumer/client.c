@@ -9,6 +9,7 @@
 #include "broker/core/lifetime.h"
 #include "broker/core/outbox.h"
 #include "broker/core/producer.h"
+#include "broker/core/stats_levels.h"
 #include "broker/core/timer.h"
 #include "broker/delivery/browser.h"
 #include "broker/delivery/session.h"
@@ -232,6 +233,8 @@ client_free(struct broker *b, struct client *c)
         c->lq->clients.logged_in[c->type][c->role]--;
         queue_request_scan(c->lq->queue);
         c->lq->clients.open_count--;
+        if (c->role == ROLE_SUBSCRIBER)
+            stats_note_consumers(b, c->lq);
     }
     if (c->producer != NULL)
         producer_detach(b, c);

@@ -122,6 +122,7 @@ struct leader_queue {
     struct backfill_queue backfill;
     struct archive_trim_queue archive_trim;
     struct usage_queue usage;
+    struct stats_queue stats;
     struct pager_queue pager;
     struct cutoffs cutoffs;
     struct admitted admitted;

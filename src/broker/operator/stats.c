@@ -5,6 +5,8 @@
 #include "broker/backlog/page_records.h"
 #include "broker/core/dead_letters.h"
 #include "broker/core/internal.h"
+#include "broker/core/outages.h"
+#include "broker/core/stats_levels.h"
 #include "broker/core/timer.h"
 #include "broker/delivery/throttle.h"
 #include "queue/admin.h"
@@ -52,13 +54,13 @@ stats_sample(const struct broker *b, const struct leader_queue *lq, uint64_t at_
     struct record_stats_row row = {
         .at_secs = at_secs,
         .lag = queue_lag(b->state, q),
-        /* A consumer has no open request while it works, or between two short polls. */
-        .polls = max_u64(lq->polls.count, leader_queue_is_polled(b, lq)),
+        .polls = stats_other_consumers(b, lq),
         .totals = {[STATS_PUBLISHED] = q->ledger.entered + q->volatile_ledger.entered,
                    [STATS_FINISHED] = ledger_removed(q, REMOVED_ACKED),
                    [STATS_FAILED] = q->failed_deliveries},
     };
     leader_queue_live(b, lq, row.columns);
+    stats_set_swings(lq, &row);
     return row;
 }
 
@@ -79,6 +81,7 @@ schedule(struct broker *b, struct leader_queue *lq, enum timer_kind kind, enum s
 void
 stats_schedule(struct broker *b, struct leader_queue *lq)
 {
+    lq->stats.missed_secs = 0;
     schedule(b, lq, TIMER_STATS, SETTING_STATS_FREQUENCY_SECS);
     schedule(b, lq, TIMER_USAGE, SETTING_USAGE_FREQUENCY_SECS);
 }
@@ -95,12 +98,27 @@ is_missing(const struct broker *b,
            last_ms / period_ms < b->clock.time_ms / period_ms;
 }
 
+/* Returns the end of the period in which the previous leader was lost, if that has passed and has no
+ * row. Otherwise returns 0. */
+static uint64_t
+missed_secs(const struct broker *b, const struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    uint64_t period = period_secs(lq, SETTING_STATS_FREQUENCY_SECS);
+    uint64_t last_secs = max_u64(stats_history_last(q->stats).at_secs, q->created_ms / 1000);
+    uint64_t end_secs = (max_u64(b->state->epoch_floor_ms / 1000, last_secs) / period + 1) * period;
+    bool is_known = format_has(b->state->format_version, OUTAGE_MARKS_SINCE);
+    return is_known && end_secs <= b->queues.lead_ms / 1000 ? end_secs : 0;
+}
+
 void
 stats_queue_init(struct broker *b, struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
     stats_schedule(b, lq);
-    if (is_missing(b, lq, q->stats, SETTING_STATS_FREQUENCY_SECS))
+    stats_watch_consumers(b, lq);
+    lq->stats.missed_secs = missed_secs(b, lq);
+    if (lq->stats.missed_secs != 0 || is_missing(b, lq, q->stats, SETTING_STATS_FREQUENCY_SECS))
         timer_set(b, &lq->timers[TIMER_STATS], b->clock.time_ms);
     if (is_missing(b, lq, q->usage, SETTING_USAGE_FREQUENCY_SECS))
         timer_set(b, &lq->timers[TIMER_USAGE], b->clock.time_ms);
@@ -209,6 +227,12 @@ trim(struct broker *b, struct leader_queue *lq, bool is_usage)
     add(b, &record, false);
 }
 
+uint64_t
+stats_row_interval(const uint64_t *columns, bool is_usage)
+{
+    return columns[is_usage ? USAGE_COLUMNS + 1 : STATS_INTERVAL];
+}
+
 bool
 stats_row_is_idle(const uint64_t *columns, bool is_usage)
 {
@@ -218,8 +242,8 @@ stats_row_is_idle(const uint64_t *columns, bool is_usage)
             activity |= columns[i];
         return activity == 0;
     }
-    for (uint32_t i = STATS_POLLS; i < STATS_INTERVAL; i++)
-        activity |= columns[i];
+    for (uint32_t i = STATS_POLLS; i < STATS_WIDE_COLUMNS; i++)
+        activity |= i == STATS_INTERVAL ? 0 : columns[i];
     return (activity | columns[STATS_PUBLISHERS] | columns[STATS_SUBSCRIBERS] |
             columns[STATS_ADMINS]) == 0;
 }
@@ -238,7 +262,8 @@ is_repetition(const struct queue *q, const uint64_t *columns, bool is_usage)
     const struct stats_history_row last = stats_history_last(h);
     size_t size_bytes = (is_usage ? USAGE_COLUMNS : STATS_INTERVAL) * sizeof *columns;
     return h->row_count > 0 && stats_row_is_idle(columns, is_usage) &&
-           last.columns[h->columns - 1] == q->settings[period_setting(is_usage)] &&
+           stats_row_is_idle(last.columns, is_usage) &&
+           stats_row_interval(last.columns, is_usage) == q->settings[period_setting(is_usage)] &&
            memcmp(last.columns, columns, size_bytes) == 0;
 }
 
@@ -290,10 +315,15 @@ stats_row(struct broker *b, struct leader_queue *lq)
     struct record record;
     record.type = RECORD_STATS_ROW;
     record.queue = lq->queue->number;
-    record.stats = stats_sample(b, lq, row_time(b, lq, SETTING_STATS_FREQUENCY_SECS));
+    record.stats = stats_sample(b, lq,
+                                lq->stats.missed_secs > stats_history_last(lq->queue->stats).at_secs
+                                    ? lq->stats.missed_secs
+                                    : row_time(b, lq, SETTING_STATS_FREQUENCY_SECS));
     const struct stats_history_row stored = queue_stats_row(lq->queue, &record.stats);
     if (!is_repetition(lq->queue, stored.columns, false))
         stats_add_row(b, lq->queue, &record);
+    lq->stats.missed_secs = lq->stats.lost_consumers = 0;
+    stats_watch_consumers(b, lq);
     trim(b, lq, false);
     drop_expired(b, lq->queue);
     schedule(b, lq, TIMER_STATS, SETTING_STATS_FREQUENCY_SECS);

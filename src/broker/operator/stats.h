@@ -1,8 +1,8 @@
 /* Provides live statistics and writes periodic statistics and usage rows.
  *
  * Row times are multiples of their period since 1970 (UTC), so all leaders use the same
- * times. A new leader writes a row that was lost with the previous leader or was due
- * during the election. A longer time without a leader leaves a gap.
+ * times. A new leader writes the row of the period in which the previous leader was lost.
+ * The periods that had no leader at all leave a gap.
  *
  * A row's counts come from replicated totals. The next row therefore includes the traffic before a
  * failover or a gap.
@@ -38,6 +38,21 @@ struct usage_queue {
     uint64_t written;
 };
 
+/* A position in a statistics segment, before which all blocks were sealed by sealed_secs. */
+struct stats_bookmark {
+    uint64_t segment;
+    uint64_t sealed_secs;
+    uint32_t offset;
+};
+
+#define STATS_BOOKMARKS 2
+
+struct stats_queue {
+    uint64_t missed_secs;    /* The time of the row that an earlier leader has not written, or 0. */
+    uint64_t lost_consumers; /* Like that of struct stats_extremes, but perhaps not yet logged. */
+    struct stats_bookmark bookmarks[STATS_BOOKMARKS]; /* They belong to stats_query.c. */
+};
+
 /* Fills in the nine columns of getlivestats. */
 void leader_queue_live(const struct broker *b,
                        const struct leader_queue *lq,
@@ -48,7 +63,7 @@ stats_sample(const struct broker *b, const struct leader_queue *lq, uint64_t at_
 /* Sets the timers for the next statistics and usage rows from the current settings. */
 void stats_schedule(struct broker *b, struct leader_queue *lq);
 /* Sets the timers for statistics and usage rows when this node becomes the leader. A
- * row that was missed recently is due immediately. */
+ * row that was missed is due immediately. */
 void stats_queue_init(struct broker *b, struct leader_queue *lq);
 /* Writes the statistics row that is due, trims old rows and schedules the next row. */
 void stats_row(struct broker *b, struct leader_queue *lq);
@@ -67,7 +82,11 @@ uint64_t stats_sampled_secs(const struct broker *b, const struct queue *q, bool 
  * which tells readers where the old interval ends. */
 void stats_end_intervals(struct broker *b, struct queue *q, const struct record_settings_set *set);
 
-/* Returns true if a statistics row shows neither clients nor traffic, or a usage row shows no traffic. */
+/* Returns the interval in seconds that was set when a row was stored. */
+uint64_t stats_row_interval(const uint64_t *columns, bool is_usage);
+
+/* Returns true if a statistics row shows no clients, traffic or swings, or a usage row shows no
+ * traffic. */
 bool stats_row_is_idle(const uint64_t *columns, bool is_usage);
 
 /* Returns how many rows this broker has discarded because it could not seal them. */

@@ -22,20 +22,20 @@
 /* --- Queries --- */
 
 static uint64_t
-period_of(const struct stats_history *h, const struct stats_history_row *row)
+period_of(const struct stats_query *query, const struct stats_history_row *row)
 {
-    return max_u64(1, min_u64(row->columns[h->columns - 1], DAY_SECS));
+    return max_u64(1, min_u64(stats_row_interval(row->columns, query->is_usage), DAY_SECS));
 }
 
 /* Visits the omitted repetitions of the previous row, up to and including until_secs. */
 static void
-visit_idle(struct stats_query *query, const struct stats_history *h, uint64_t until_secs)
+visit_idle(struct stats_query *query, uint64_t until_secs)
 {
     const struct stats_history_row *row = &query->last;
     if (row->at_secs == 0 || row->at_secs >= query->end_secs ||
         !stats_row_is_idle(row->columns, query->is_usage))
         return;
-    uint64_t period = period_of(h, row);
+    uint64_t period = period_of(query, row);
     const struct stats_run run = {
         .columns = row->columns,
         .first_secs = (max_u64(row->at_secs + 1, query->first_secs) + period - 1) / period * period,
@@ -46,23 +46,21 @@ visit_idle(struct stats_query *query, const struct stats_history *h, uint64_t un
         query->visit_cb(query, &run);
 }
 
-/* Visits the encoded rows of a block or of the history h. The first of them normally repeats the
+/* Visits the encoded rows of a block or of a history. The first of them normally repeats the
  * previous row. If it does not, the rows in between are lost, and must not be reported as idle. */
 static void
-visit_rows(const struct broker *b,
-           struct stats_query *query,
-           const struct stats_history *h,
-           struct slice rows)
+visit_rows(const struct broker *b, struct stats_query *query, uint32_t columns, struct slice rows)
 {
     struct reader r = reader_of(rows);
     struct stats_history_row row = {0};
-    for (bool is_first = true; stats_rows_next(&r, h->columns, &row); is_first = false) {
+    for (bool is_first = true; stats_rows_next(&r, columns, &row); is_first = false) {
         if (!is_first)
-            visit_idle(query, h, excess_u64(row.at_secs, row.columns[h->columns - 1]));
+            visit_idle(query,
+                       excess_u64(row.at_secs, stats_row_interval(row.columns, query->is_usage)));
         if ((!is_first || row.at_secs != query->last.at_secs) && row.at_secs >= query->first_secs &&
             row.at_secs < query->end_secs)
             query->visit_cb(query, &(struct stats_run){row.columns, row.at_secs, row.at_secs,
-                                                       period_of(h, &row), true});
+                                                       period_of(query, &row), true});
         query->last = row;
         work_charge(b, ROW_STEPS);
     }
@@ -77,13 +75,50 @@ visit_block(const struct broker *b,
     uint64_t sealed_secs = block->message.ready_ms / 1000;
     if (sealed_secs < query->first_secs)
         return;
-    struct slice rows = stats_block_rows(block->body, query->is_usage);
-    struct stats_history *converted = query->is_usage ? NULL : early_layout_convert_block(rows);
-    visit_rows(b, query, h, converted != NULL ? stats_history_rows(converted) : rows);
+    bool is_wide = false;
+    struct slice rows = stats_block_rows(block->body, query->is_usage, &is_wide);
+    struct stats_history *converted =
+        query->is_usage || is_wide ? NULL : early_layout_convert_block(rows);
+    uint32_t columns = query->is_usage ? h->columns
+                       : is_wide       ? STATS_WIDE_COLUMNS
+                                       : STATS_STORED_COLUMNS;
+    visit_rows(b, query, columns, converted != NULL ? stats_history_rows(converted) : rows);
     stats_history_free(converted);
     /* A row is written within a day of its time, even if its timer is late. */
     query->is_complete =
         query->last.at_secs >= query->end_secs || sealed_secs >= query->end_secs + DAY_SECS;
+}
+
+/* A segment covers more than a year, and has no index. The leader therefore remembers where the last
+ * day and the last month begin. The reader has just passed a block that was sealed at sealed_secs. */
+static void
+move_bookmarks(const struct broker *b,
+               const struct stats_query *query,
+               const struct queue *q,
+               uint64_t sealed_secs)
+{
+    static const uint64_t ages_secs[STATS_BOOKMARKS] = {DAY_SECS + 3600, 31 * DAY_SECS};
+    struct leader_queue *lq = leader_queue_peek(q);
+    for (size_t i = 0; lq != NULL && i < STATS_BOOKMARKS; i++)
+        if (sealed_secs + ages_secs[i] < b->clock.time_ms / 1000 &&
+            sealed_secs > lq->stats.bookmarks[i].sealed_secs)
+            lq->stats.bookmarks[i] =
+                (struct stats_bookmark){query->reader.segment, sealed_secs, query->reader.offset};
+}
+
+/* Returns an offset in g before which the query needs no block. */
+static uint32_t
+first_offset(const struct stats_query *query,
+             const struct queue *q,
+             const struct backlog_segment *g)
+{
+    const struct leader_queue *lq = leader_queue_peek(q);
+    for (size_t i = 0; lq != NULL && i < STATS_BOOKMARKS; i++) {
+        const struct stats_bookmark *mark = &lq->stats.bookmarks[i];
+        if (mark->segment == g->id && mark->sealed_secs < query->first_secs)
+            return mark->offset;
+    }
+    return 0;
 }
 
 /* Returns the next segment that the query must read, or NULL. */
@@ -109,13 +144,14 @@ stats_query_advance(struct broker *b, const struct queue *q, struct stats_query 
         if (!is_first && !work_may_continue(b))
             return ST_AGAIN;
         if (query->reader.segment != g->id)
-            backlog_reader_seek(b, &query->reader, g, 0, CHUNK_BYTES);
+            backlog_reader_seek(b, &query->reader, g, first_offset(query, q, g), CHUNK_BYTES);
         enum reader_result result = backlog_reader_next(b, &query->reader, g, &block);
         if (result == READER_UNREADABLE)
             return ST_IO;
         if (result == READER_WAIT)
             return parked_is_repair_overdue(b, &query->reader) ? ST_IO : ST_AGAIN;
         if (result == READER_MESSAGE) {
+            move_bookmarks(b, query, q, block.message.ready_ms / 1000);
             visit_block(b, query, h, &block);
         } else if (result == READER_END) {
             query->after = g->id;
@@ -123,8 +159,8 @@ stats_query_advance(struct broker *b, const struct queue *q, struct stats_query 
         }
     }
     if (!query->is_complete)
-        visit_rows(b, query, h, stats_history_rows(h));
-    visit_idle(query, h, stats_sampled_secs(b, q, query->is_usage));
+        visit_rows(b, query, h->columns, stats_history_rows(h));
+    visit_idle(query, stats_sampled_secs(b, q, query->is_usage));
     return ST_OK;
 }
 

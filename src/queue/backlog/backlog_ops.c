@@ -17,6 +17,7 @@
 #include "queue/message/ledger.h"
 #include "queue/message/move.h"
 #include "queue/snapshot/snapshot_write.h"
+#include "queue/stats_extremes.h"
 #include "queue/topic/envelope.h"
 #include "queue/undo_records.h"
 #include "queue/work_steps.h"
@@ -705,6 +706,7 @@ void
 backlog_drop(struct state *s, struct queue *q, struct slice ids, enum removal_reason reason)
 {
     struct ledger change = {0};
+    stats_extremes_note(s, q);
     for (size_t at = 0; at < ids.size; at += sizeof(uint64_t)) {
         struct segment_update update = {.old = backlog_find(q, get_u64(ids.data + at))};
         assert(update.old != NULL && "the record drops an unknown segment");

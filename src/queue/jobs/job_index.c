@@ -12,6 +12,7 @@
 #include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_format.h"
 #include "queue/snapshot/snapshot_write.h"
+#include "queue/stats_extremes.h"
 #include "queue/undo_records.h"
 #include "queue/work_steps.h"
 
@@ -365,6 +366,7 @@ job_index_delete(struct state *s, struct queue *q, struct slice deletions, uint6
             struct ledger change = {0};
             uint8_t removal = removal_of(q, job, d.removal, now_ms);
             change.removed[outcome_ledger_reason(removal)] = 1;
+            stats_extremes_note(s, q);
             ledger_add(s, q, &change);
             if (job_index_is_expired(q, job, now_ms))
                 drops_count_job(s, q, lifetime_of(job).clocks);

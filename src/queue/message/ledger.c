@@ -76,6 +76,10 @@ ledger_apply(struct state *s, struct queue *q, const struct record_ledger *field
     drops_add(s, q, fields->drops);
     UNDO_SAVE(s, q->failed_deliveries);
     q->failed_deliveries += fields->failed;
+    if (fields->lost_consumers > q->extremes.lost_consumers) {
+        UNDO_SAVE(s, q->extremes.lost_consumers);
+        q->extremes.lost_consumers = fields->lost_consumers;
+    }
     if (!fields->is_imported)
         return;
     events_settle_expired(s, q, 0);

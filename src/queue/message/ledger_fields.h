@@ -58,6 +58,7 @@ struct record_ledger {
     /* 1 if the counts precede an import, so that they cause no notification. */
     uint8_t is_imported;
     uint64_t failed; /* The deliveries of any durability that have failed since the last record. */
+    uint64_t lost_consumers; /* See struct stats_extremes. */
 };
 
 #endif

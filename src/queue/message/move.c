@@ -12,6 +12,7 @@
 #include "queue/jobs/job_index.h"
 #include "queue/message/outcomes.h"
 #include "queue/snapshot/snapshot_write.h"
+#include "queue/stats_extremes.h"
 #include "queue/undo_records.h"
 
 uint64_t
@@ -49,6 +50,17 @@ count(struct state *s,
     }
 }
 
+static inline void
+note_extremes(struct state *s, const struct message *m, const struct message_position *to)
+{
+    bool is_moving = to->state != MESSAGE_NONE && to->queue != m->queue;
+    if (is_moving || to->state == MESSAGE_NONE || to->state == MESSAGE_DEAD ||
+        m->state == MESSAGE_DEAD)
+        stats_extremes_note(s, m->queue);
+    if (is_moving && m->state != MESSAGE_DEAD)
+        stats_extremes_note_move(s, m->queue, to->queue);
+}
+
 /* `undo` may be NULL. */
 static inline void
 add_outcome(struct state *s,
@@ -84,6 +96,8 @@ message_move(struct state *s,
         with_job.delivery.has_lost_job_id = job_index_move(s, m, to);
         to = &with_job;
     }
+    if (m->state != MESSAGE_NONE && !to->is_uncounted)
+        note_extremes(s, m, to);
     if (s->snapshot != NULL)
         snapshot_touch(s->snapshot, m);
     if (event != NULL)

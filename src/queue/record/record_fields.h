@@ -456,22 +456,42 @@ enum stats_count {
     STATS_COUNTS,
 };
 
+/* The values whose extremes a row records. */
+enum stats_level {
+    STATS_LEVEL_BACKLOG, /* The highest number of messages other than dead letters, plus the lag. */
+    STATS_LEVEL_CONSUMERS, /* The lowest number. */
+    STATS_LEVEL_DEAD,      /* The highest number. */
+    STATS_LEVELS,
+};
+
 /* A stored row has these columns after those of enum stats_column, which getstats reports. */
 enum {
     STATS_LAG = STATS_COLUMNS,
-    STATS_POLLS, /* From here to STATS_INTERVAL, an idle row has zeros. */
+    STATS_POLLS, /* From here on, an idle row has zeros except for STATS_INTERVAL. */
     STATS_FIRST_COUNT,
     STATS_INTERVAL = STATS_FIRST_COUNT + STATS_COUNTS,
     STATS_STORED_COLUMNS,
+    /* A history gets the columns of the swings with the first row in which one is not 0. */
+    STATS_FIRST_SWING = STATS_STORED_COLUMNS,
+    STATS_WIDE_COLUMNS = STATS_FIRST_SWING + STATS_LEVELS,
+};
+
+/* The extremes of a queue since its last row. */
+struct stats_extremes {
+    uint64_t max_backlog;
+    uint64_t max_dead;
+    uint64_t lost_consumers; /* By how many the consumers have been below those of that row. */
 };
 
 struct record_stats_row {
     uint64_t at_secs;
     uint64_t columns[STATS_COLUMNS];
     uint64_t lag;   /* The messages that wait for the queue in the archives of its topics. */
-    uint64_t polls; /* The SQS and SMQ consumers, which do not log in. */
+    uint64_t polls; /* The consumers that are not logged in, such as those of SQS and SMQ. */
     /* The counts since the creation of the queue. The stored row has their increase. */
     uint64_t totals[STATS_COUNTS];
+    /* How far the extreme of each level since the previous row is from its value in this row. */
+    uint64_t swings[STATS_LEVELS];
 };
 
 /* The columns of a usage row count bytes: sent and received on the network, and

@@ -18,6 +18,7 @@
 #include "queue/message/dedup.h"
 #include "queue/message/producer.h"
 #include "queue/policy.h"
+#include "queue/snapshot/snapshot_format.h"
 #include "queue/stats_history.h"
 #include "queue/task.h"
 #include "queue/tenant/access.h"
@@ -105,6 +106,7 @@ digest_queue(const struct queue *q)
         for (enum stats_count i = 0; i < STATS_COUNTS; i++)
             h = digest_mix(h, q->stats_totals[i]);
     }
+    h = digest_mix_added(h, SNAPSHOT_EXTREMES, q->extremes.lost_consumers);
     h = digest_mix(h, q->ledger.entered);
     for (unsigned i = 0; i < REMOVAL_REASONS; i++)
         h = digest_mix(h, q->ledger.removed[i]);

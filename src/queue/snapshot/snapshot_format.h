@@ -66,7 +66,11 @@ enum snapshot_frame {
     SNAPSHOT_BACKUP = 42,      /* Contains state.backup, unless that is 0. */
     SNAPSHOT_REVOKED = 43,     /* Contains the ring state.revoked, unless that is empty. */
     SNAPSHOT_POLICY = 44,
+    SNAPSHOT_EXTREMES = 50, /* The extremes of the preceding queue (queue/stats_extremes.h). */
 };
+
+/* The tables that a SNAPSHOT_HISTORY frame can contain. */
+enum snapshot_table { SNAPSHOT_STATS, SNAPSHOT_USAGE, SNAPSHOT_WIDE_STATS };
 
 struct snapshot_counts {
     uint64_t queues;

@@ -36,6 +36,7 @@
 #include "queue/shared_settings.h"
 #include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_format.h"
+#include "queue/stats_extremes.h"
 #include "queue/stats_history.h"
 #include "queue/task.h"
 #include "queue/tenant/access.h"
@@ -429,10 +430,14 @@ load_history(struct snapshot_loader *l, struct reader *r)
 {
     struct queue *q = l->queue;
     uint64_t number = queue_number_read(r);
-    uint8_t is_usage = read_u8(r);
-    if (r->bad || q == NULL || number != q->number || is_usage > 1)
+    uint8_t table = read_u8(r);
+    bool is_wide = table == SNAPSHOT_WIDE_STATS && format_has(r->version, STATS_EXTREMES_SINCE);
+    if (r->bad || q == NULL || number != q->number || (table > SNAPSHOT_USAGE && !is_wide) ||
+        (is_wide && (q->stats->row_count > 0 || l->state->is_early)))
         return ST_CORRUPT;
-    enum status status = stats_history_decode(is_usage ? q->usage : q->stats, r);
+    if (is_wide)
+        q->stats->columns = STATS_WIDE_COLUMNS;
+    enum status status = stats_history_decode(table == SNAPSHOT_USAGE ? q->usage : q->stats, r);
     l->counts.blocks += status == ST_OK;
     return status;
 }
@@ -614,6 +619,8 @@ load_frame(struct snapshot_loader *l, struct slice unit)
         return load_delivery(l, &r);
     case SNAPSHOT_EVENT:
         return snapshot_event_get(s, &r);
+    case SNAPSHOT_EXTREMES:
+        return snapshot_extremes_get(l->queue, &r);
     case SNAPSHOT_NOTIFIED:
         return snapshot_notified_get(l->queue, &r);
     case SNAPSHOT_METADATA:

@@ -32,6 +32,7 @@
 #include "queue/policy.h"
 #include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_format.h"
+#include "queue/stats_extremes.h"
 #include "queue/stats_history.h"
 #include "queue/task.h"
 #include "queue/tenant/access.h"
@@ -220,7 +221,9 @@ write_history(struct snapshot *snapshot, const struct queue *q, bool is_usage)
     if (history->row_count == 0 && history->first_day == 0)
         return;
     queue_number_put(&snapshot->scratch, q->number);
-    bytes_put_u8(&snapshot->scratch, is_usage);
+    bytes_put_u8(&snapshot->scratch, is_usage                                 ? SNAPSHOT_USAGE
+                                     : history->columns == STATS_WIDE_COLUMNS ? SNAPSHOT_WIDE_STATS
+                                                                              : SNAPSHOT_STATS);
     stats_history_encode(history, &snapshot->scratch);
     write_frame(snapshot, SNAPSHOT_HISTORY, slice_of(NULL, 0));
     snapshot->counts.blocks++;
@@ -302,6 +305,8 @@ write_queue(struct snapshot *snapshot, const struct queue *q)
     }
     write_history(snapshot, q, false);
     write_history(snapshot, q, true);
+    if (snapshot_extremes_put(b, q))
+        write_frame(snapshot, SNAPSHOT_EXTREMES, slice_of(NULL, 0));
 }
 
 static void

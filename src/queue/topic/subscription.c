@@ -20,6 +20,7 @@
 #include "queue/record/record_codec.h"
 #include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_write.h"
+#include "queue/stats_extremes.h"
 #include "queue/task.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/bookmark.h"
@@ -687,6 +688,8 @@ subscription_delete(struct state *s, struct subscription *sub)
 {
     assert(sub != NULL && "the record deletes an unknown subscription");
     queue_request_scan(sub->topic);
+    if (sub->queue != NULL)
+        stats_extremes_note(s, sub->queue);
     replace(s, sub, NULL);
 }
 
@@ -699,6 +702,8 @@ subscription_seek(struct state *s,
            "the record has an unknown subscription or an invalid cursor");
     if (s->snapshot != NULL)
         snapshot_touch_subscription(s->snapshot, sub);
+    if (sub->queue != NULL)
+        stats_extremes_note(s, sub->queue);
     UNDO_SAVE(s, sub->fields.position);
     if (sub->queue != NULL && position->missed > sub->fields.position.missed)
         events_count_missed(s, sub->queue, position->missed - sub->fields.position.missed);

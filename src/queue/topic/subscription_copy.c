@@ -13,6 +13,7 @@
 #include "queue/index.h"
 #include "queue/message/capacity.h"
 #include "queue/metadata_fields.h"
+#include "queue/stats_extremes.h"
 #include "queue/task.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/shared.h"
@@ -344,6 +345,7 @@ subscription_feed(struct state *s,
     uint8_t envelope[ORIGIN_ENVELOPE_BYTES];
     assert(sub != NULL && sub->queue == q &&
            "the record feeds a queue that has no subscription to the topic");
+    stats_extremes_note(s, q); /* Until the cursor moves, the copies are also part of the lag. */
     for (uint64_t order = feed->order; topic_read_message(&rest, &publish) == ST_OK; order++) {
         struct record_publish copy = copy_archived(sub, &publish, envelope);
         struct message *dead = queue_message(q, &copy.id);

@@ -65,7 +65,7 @@ test("a subscription's dead letters are counted once in the sum", { timeout: 600
   await until(async () => {
     const { result: sum } = await key.ask({ cmd: "stats history" });
     assert.deepEqual(sum.queues, ["feed"]);
-    assert.deepEqual([latest(sum, "backlog"), latest(sum, "dead"), sum.totals.published], [1, 2, 3]);
+    assert.deepEqual([Math.max(...sum.steps.backlog), latest(sum, "dead"), sum.totals.published], [2, 2, 3]);
     return true;
   });
 });
@@ -74,6 +74,9 @@ test("the backlog of a subscription includes its lag", { timeout: 60000 }, async
   await t.json("subscription pause feed");
   await t.publish("feed-topic", bodies(5));
   assert.equal(latest(await t.json("stats history feed"), "backlog"), 1 + 5);
+  await t.json("subscription resume feed");
+  await t.consume("feed", 6);
+  assert.equal(Math.max(...(await t.json("stats history feed")).steps.backlog), 6, "the peak counts no message twice");
 });
 
 test("a key gets only the queues that it may see", { timeout: 60000 }, async () => {
@@ -85,18 +88,14 @@ test("a key gets only the queues that it may see", { timeout: 60000 }, async () 
   assert.match((await key.ctl("stats history --range hour")).out, /total +10 +3 +2\n.*all queues \(1\)/);
 });
 
-test("the sum takes the busiest queues only if more than 50 are in use", { timeout: 120000 }, async () => {
+test("the sum counts all queues, and names the 50 busiest", { timeout: 120000 }, async () => {
   const key = await t.withKey("many", "many*:publish,monitor");
   const names = Array.from({ length: 55 }, (_, i) => `many${i}`);
   for (const name of names) await t.ask(`queue create ${name}`);
   for (const name of names) t.made[name] = { logins: { publisher: key.login } };
-  for (const name of names.slice(5)) await t.publish(name, bodies(2));
-  let { result: sum } = await key.ask({ cmd: "stats history" });
-  assert.deepEqual([sum.queue_count, sum.complete, sum.totals.published], [55, true, 100]);
-  await t.publish("many0", bodies(1));
-  await t.publish("many1", bodies(9));
-  ({ result: sum } = await key.ask({ cmd: "stats history" }));
-  assert.deepEqual([sum.queues.length, sum.queues[0], sum.complete], [50, "many1", false]);
-  assert.equal(sum.totals.published, 9 + 49 * 2);
-  assert.match((await key.ctl("stats history")).out, /the 50 busiest of 55 queues/);
+  for (const name of names) await t.publish(name, bodies(name === "many7" ? 9 : 2));
+  const { result: sum } = await key.ask({ cmd: "stats history" });
+  assert.deepEqual([sum.queue_count, sum.queues.length, sum.queues[0]], [55, 50, "many7"]);
+  assert.deepEqual([sum.totals.published, latest(sum, "backlog")], [9 + 54 * 2, 9 + 54 * 2]);
+  assert.match((await key.ctl("stats history")).out, /the sum of all queues \(55\)/);
 });

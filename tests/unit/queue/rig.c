@@ -446,7 +446,7 @@ rig_sample(enum record_type type)
         record.usage.columns[USAGE_COLUMNS - 1] = UINT64_MAX;
         record.usage.has_ipv4 = 1;
     } else if (type == RECORD_LEDGER_ADD) {
-        record.ledger = (struct record_ledger){{1, 2, 3}, {2, 7000, 9000, 1}, 1, 4};
+        record.ledger = (struct record_ledger){{1, 2, 3}, {2, 7000, 9000, 1}, 1, 4, 0};
     } else if (type == RECORD_STATS_SEAL) {
         record.stats_segment = 77;
     } else if (type == RECORD_HISTORY_TRIM) {

@@ -370,6 +370,8 @@ act_admin(struct rig *rig, struct queue *q)
         /* Scale the time so that the rows span many days. */
         record.stats.at_secs = rig->now_ms / 1000 * 50;
         record.stats.columns[0] = record.stats.totals[STATS_PUBLISHED] = rig_random(rig, 1000);
+        if (rig->a->format_version >= 2 && record.stats.columns[0] % 4 == 0)
+            record.stats.swings[record.stats.columns[0] % STATS_LEVELS] = 300;
     }
     if (record.type == RECORD_USAGE_ROW)
         record.usage.at_secs = rig->now_ms / 1000 * 50;

@@ -1,4 +1,5 @@
 /* Tests how statistics and usage rows are stored, sealed, read and expired. */
+#include "broker/core/audit.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/api_helpers.h"
 
@@ -410,8 +411,10 @@ add_queue(const char *name)
         enum status status = stats_series_add(&series, number);
         longest = max_u64(longest, work_turn_steps(w.b));
         work_stop(w.b);
-        if (status == ST_OK)
+        if (status == ST_OK) {
+            stats_series_sum_up(&series);
             return longest;
+        }
         ck_assert_int_eq(status, ST_AGAIN);
         world_commit(&w);
     }
@@ -431,7 +434,7 @@ shown(unsigned value)
     static char text[SERIES_STEPS_MAX + 1];
     memset(text, 0, sizeof text);
     for (uint32_t i = 0; i < series.step_count; i++)
-        text[i] = stats_series_is_gap(&series.steps[i])
+        text[i] = series.steps[i].is_gap
                       ? '-'
                       : "0123456789+"[min_u64(series.steps[i].values[value], 10)];
     return text;
@@ -598,17 +601,194 @@ START_TEST(a_read_of_a_series_ends_with_the_leadership_or_the_queue)
 }
 END_TEST
 
-START_TEST(a_queue_is_empty_for_a_range_only_if_it_was_unused_throughout)
+/* --- Extremes and outages --- */
+
+static void
+raise_version(void)
 {
-    advance(2);
-    stats_series_init(&series, w.b, HOUR_SECS, PERIOD_MS / 1000);
-    ck_assert(stats_series_is_empty_for(&series, world_queue(&w)));
-    send_text(&w, "one", 0);
-    remove_message();
-    for (int period = 0; period < 20; period++, advance(1)) {
-        stats_series_init(&series, w.b, HOUR_SECS, PERIOD_MS / 1000);
-        ck_assert_int_eq(stats_series_is_empty_for(&series, world_queue(&w)), period >= 14);
+    batch_apply(w.b, NULL, true,
+                &(struct record){.type = RECORD_FORMAT_VERSION, .format_version = 2});
+    world_commit(&w);
+}
+
+/* Lets `count` messages wait, and removes them. */
+static void
+spike(int count)
+{
+    for (int i = 0; i < count; i++)
+        send_text(&w, "one", 0);
+    for (int i = 0; i < count; i++)
+        remove_message();
+}
+
+static void
+connect_consumer(uint64_t conn)
+{
+    subscribe(&w, conn);
+    world_commit(&w);
+    world_drain(&w);
+}
+
+static void
+close_consumer(uint64_t conn)
+{
+    broker_handle(w.b, &world_signal(RPC_CLOSED, conn)->rpc);
+    world_commit(&w);
+    world_drain(&w);
+}
+
+/* Lets time pass as the event loop does, which marks it in the log. */
+static void
+run_secs(uint64_t secs)
+{
+    for (uint64_t i = 0; i < secs; i++) {
+        world_tick(&w, 1000);
+        broker_mark_time(w.b);
+        world_commit(&w);
     }
+}
+
+/* Stops the cluster for some time. The new leader has just started. */
+static void
+stop_for_secs(uint64_t secs)
+{
+    w.now_ms += 1000 * secs;
+    world_fail_over(&w);
+    broker_notify_leader(w.b, 1, 2, "start", 0);
+    world_tick(&w, 1);
+    world_commit(&w);
+}
+
+START_TEST(a_step_has_its_peak_also_after_a_failover)
+{
+    raise_version();
+    advance(2);
+    spike(7);
+    if (_i == 1)
+        world_fail_over(&w);
+    spike(2);
+    advance(2);
+    spike(3);
+    read_hour();
+    ck_assert_str_eq(shown(SERIES_BACKLOG), "--------00703");
+    advance(4);
+    ck_assert_uint_eq(world_queue(&w)->stats->row_count, 5); /* The queue is idle again. */
+}
+END_TEST
+
+START_TEST(a_backlog_that_spans_two_steps_has_a_peak_in_each)
+{
+    raise_version();
+    advance(1);
+    for (int i = 0; i < 4; i++)
+        send_text(&w, "one", 0);
+    advance(1);
+    spike(5);
+    for (int i = 0; i < 4; i++)
+        remove_message();
+    advance(2);
+    read_hour();
+    ck_assert_str_eq(shown(SERIES_BACKLOG), "--------04900");
+}
+END_TEST
+
+START_TEST(a_step_has_its_fewest_consumers_also_after_a_failover)
+{
+    raise_version();
+    connect_consumer(5);
+    connect_consumer(6);
+    advance(2);
+    close_consumer(5);
+    connect_consumer(7);
+    advance(2);
+    close_consumer(6);
+    close_consumer(7);
+    run_secs(1);
+    if (_i == 1)
+        world_fail_over(&w);
+    connect_consumer(8);
+    connect_consumer(9);
+    run_secs(299);
+    read_hour();
+    ck_assert_str_eq(shown(SERIES_CONSUMERS), "-------021202");
+}
+END_TEST
+
+START_TEST(a_failover_lowers_the_consumers_only_if_they_stay_away)
+{
+    raise_version();
+    connect_consumer(5);
+    advance(1);
+    world_fail_over(&w);
+    broker_await_gateways(w.b, true);
+    run_secs(2);
+    if (_i == 0)
+        connect_consumer(6);
+    broker_await_gateways(w.b, false);
+    run_secs(40);
+    if (_i == 1)
+        connect_consumer(6);
+    run_secs(258);
+    read_hour();
+    ck_assert_str_eq(shown(SERIES_CONSUMERS), _i == 0 ? "----------011" : "----------001");
+}
+END_TEST
+
+START_TEST(a_pause_of_a_polling_consumer_lowers_the_consumers)
+{
+    raise_version();
+    for (int secs = 0; secs < 900; secs += 30) {
+        if (secs < 660 || secs > 750)
+            (void)receive(&w);
+        run_secs(30);
+    }
+    read_hour();
+    ck_assert_str_eq(shown(SERIES_CONSUMERS), "---------0101");
+}
+END_TEST
+
+START_TEST(version_1_stores_no_extremes_and_its_rows_stay_readable)
+{
+    make_busy();
+    spike(4);
+    advance_days(2);
+    ck_assert_uint_eq(world_queue(&w)->stats->columns, STATS_STORED_COLUMNS);
+    raise_version();
+    spike(6);
+    advance_days(2);
+    ck_assert_uint_eq(world_queue(&w)->stats->columns, STATS_WIDE_COLUMNS);
+    stats_series_init(&series, w.b, 96 * HOUR_SECS, 12 * HOUR_SECS);
+    (void)add_queue("demo");
+    ck_assert_uint_eq(total(PUBLISHED), 11);
+    ck_assert_uint_eq(total(SERIES_BACKLOG), 8 + 7);
+    ck_assert_ptr_null(strchr(shown(SERIES_BACKLOG), '-'));
+}
+END_TEST
+
+START_TEST(a_failover_of_an_idle_cluster_is_no_outage)
+{
+    if (_i == 1)
+        raise_version();
+    run_secs(1000);
+    stop_for_secs(2);
+    read_hour();
+    ck_assert_uint_eq(series.outage_count, 0);
+}
+END_TEST
+
+START_TEST(an_idle_queue_and_the_recent_rows_of_an_old_one_are_cheap_to_read)
+{
+    create_queue(&w, "idle");
+    make_busy();
+    advance_days(40);
+    uint64_t steps[2];
+    for (int i = 0; i < 2; i++) {
+        stats_series_init(&series, w.b, 24 * HOUR_SECS, PERIOD_MS / 1000);
+        steps[i] = add_queue("demo");
+        ck_assert_uint_eq(total(SERIES_BACKLOG), DAY_ROWS + 1);
+    }
+    ck_assert_uint_lt(steps[1], steps[0]);
+    ck_assert_uint_le(add_queue("idle"), 4 * WORK_DECISION_STEPS);
 }
 END_TEST
 
@@ -644,7 +824,14 @@ suite_stats(void)
     tcase_add_test(tc, the_counts_that_precede_an_import_are_not_traffic);
     tcase_add_test(tc, a_month_is_read_from_the_file_in_bounded_turns);
     tcase_add_loop_test(tc, a_read_of_a_series_ends_with_the_leadership_or_the_queue, 0, 2);
-    tcase_add_test(tc, a_queue_is_empty_for_a_range_only_if_it_was_unused_throughout);
+    tcase_add_loop_test(tc, a_step_has_its_peak_also_after_a_failover, 0, 2);
+    tcase_add_test(tc, a_backlog_that_spans_two_steps_has_a_peak_in_each);
+    tcase_add_loop_test(tc, a_step_has_its_fewest_consumers_also_after_a_failover, 0, 2);
+    tcase_add_loop_test(tc, a_failover_lowers_the_consumers_only_if_they_stay_away, 0, 2);
+    tcase_add_test(tc, a_pause_of_a_polling_consumer_lowers_the_consumers);
+    tcase_add_test(tc, version_1_stores_no_extremes_and_its_rows_stay_readable);
+    tcase_add_loop_test(tc, a_failover_of_an_idle_cluster_is_no_outage, 0, 2);
+    tcase_add_test(tc, an_idle_queue_and_the_recent_rows_of_an_old_one_are_cheap_to_read);
     suite_add_tcase(suite, tc);
     return suite;
 }
