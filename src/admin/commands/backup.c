@@ -190,7 +190,7 @@ free_cb(void *ctx)
         return;
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++) {
         backlog_pin_release(&s->pins[kind]);
-        bytes_fini(&s->sections[kind].segments);
+        backup_section_fini(&s->sections[kind]);
     }
     disk_snapshot_reader_close(s->snapshot_reader);
     mem_free(s);
@@ -282,7 +282,9 @@ add_segment(struct backup *b, enum store_kind kind, struct listed_segment listed
 static void
 found_cb(void *ctx, const struct backlog_segment *g)
 {
-    add_segment(ctx, STORE_BACKLOG, backlog_listed(g));
+    struct backup *b = ctx;
+    add_segment(b, STORE_BACKLOG, backlog_listed(g));
+    backup_section_note_departed(&b->source->sections[STORE_BACKLOG], g);
 }
 
 static void
@@ -327,7 +329,7 @@ prepare_section(struct backup *b, struct backup_section *section)
 {
     size_t count;
     struct listed_segment *segments = backup_section_segments(section, &count);
-    listed_segments_sort(segments, count);
+    backup_section_sort(section);
     if (section->kind == STORE_ARCHIVE && !b->has_archives)
         count = keep_unread(b, segments, count);
     section->segments.size = count * sizeof *segments;

@@ -10,6 +10,7 @@
 #include "queue/topic/shared.h"
 
 #include <assert.h>
+#include <string.h>
 
 #define CRC_AT           12
 #define HISTORY_SIZE_AT  16
@@ -199,4 +200,137 @@ stored_message_unload(struct state *s, struct message *m)
         return;
     m->state = MESSAGE_NONE;
     message_free(s, m);
+}
+
+/* --- Blanks --- */
+
+/* A blank's filler is its delivery count and the lowest bit of its body's last byte. The count can
+ * give a file any CRC-32C of one parity, and the last bit selects the parity. */
+#define FILLER_BITS 33
+#define CRC_BITS    32
+
+struct blank {
+    uint8_t *at;
+    uint64_t segment;
+    struct stored_message original; /* Its slices point to bytes that are overwritten. */
+    struct bytes head;              /* The blank without its body. */
+    size_t body_size;
+    uint32_t zeros_crc; /* The checksum of the body without its last byte. */
+};
+
+/* Encodes b->head without correct sizes and checksums. Keeps only the fields that readers use of a
+ * departed message. */
+static void
+encode_head(struct blank *b, uint32_t deliveries, uint32_t body_crc)
+{
+    const struct message *original = &b->original.message;
+    struct queue queue = {.number = b->original.queue};
+    struct message m = {.id = original->id,
+                        .queue = &queue,
+                        .state = original->state,
+                        .order = original->order,
+                        .ready_ms = original->ready_ms,
+                        .dead_ms = original->dead_ms,
+                        .dead_reason = original->dead_reason,
+                        .deliveries = deliveries,
+                        .fields = message_fields_default(),
+                        .body = &(struct blob){}};
+    m.fields.priority = original->fields.priority;
+    m.fields.received_ms = original->fields.received_ms;
+    m.fields.body_crc = body_crc;
+    bytes_clear(&b->head);
+    (void)stored_message_put(&b->head, &m, b->segment, b->original.offset, b->original.number);
+}
+
+/* Writes everything except the zeros of the body, and returns the checksum of the body. */
+static uint32_t
+put_filler(struct blank *b, uint64_t filler)
+{
+    const struct slice encoded = b->original.encoded;
+    uint8_t *last = b->at + encoded.size - 1;
+    *last = (uint8_t)(filler >> CRC_BITS);
+    uint32_t body_crc = crc32c(b->zeros_crc, last, 1);
+    encode_head(b, (uint32_t)filler, body_crc);
+    memcpy(b->at, b->head.data, b->head.size);
+    put_u32(b->at, (uint32_t)encoded.size);
+    put_u32(b->at + CRC_AT, header_crc(b->segment, encoded, slice_after(encoded, b->head.size)));
+    return body_crc;
+}
+
+/* Calls put_filler(), and returns `crc` extended over the blank. */
+static uint32_t
+try_filler(struct blank *b, uint32_t crc, uint64_t filler)
+{
+    uint32_t body_crc = put_filler(b, filler);
+    return crc32c_join(crc32c(crc, b->at, b->head.size), body_crc, b->body_size);
+}
+
+/* Chooses the filler with which the blank extends the checksum `before` to `wanted`. A CRC is linear,
+ * so Gaussian elimination finds the bits whose effects add up to the difference. */
+static void
+fit_filler(struct blank *b, uint32_t before, uint32_t wanted)
+{
+    struct row {
+        uint32_t effect;
+        uint64_t filler;
+    } pivots[CRC_BITS] = {}, row = {};
+    const uint32_t base = try_filler(b, before, 0);
+    for (unsigned bit = 0; bit <= FILLER_BITS; bit++) { /* The last row is the difference. */
+        row.filler = bit < FILLER_BITS ? UINT64_C(1) << bit : 0;
+        row.effect = base ^ (bit < FILLER_BITS ? try_filler(b, before, row.filler) : wanted);
+        while (row.effect != 0 && pivots[__builtin_ctz(row.effect)].effect != 0) {
+            const struct row pivot = pivots[__builtin_ctz(row.effect)];
+            row = (struct row){row.effect ^ pivot.effect, row.filler ^ pivot.filler};
+        }
+        if (row.effect != 0)
+            pivots[__builtin_ctz(row.effect)] = row;
+    }
+    uint32_t fitted = try_filler(b, before, row.filler);
+    assert(fitted == wanted);
+}
+
+static bool
+has_departed(struct departed_messages departed, uint32_t number)
+{
+    return number < departed.front ||
+           (number / 8 < departed.gone.size && (departed.gone.data[number / 8] >> number % 8 & 1));
+}
+
+/* Returns true if the message has anything that a client has supplied as text. Its blank then has a
+ * body, because it omits all of that. */
+static bool
+has_contents(const struct stored_message *stored)
+{
+    return message_fields_blob_bytes(&stored->message.fields) + stored->history.size > 0;
+}
+
+size_t
+stored_messages_blank(uint8_t *data,
+                      size_t size,
+                      uint64_t segment,
+                      struct departed_messages departed)
+{
+    struct blank b = {.segment = segment};
+    struct stored_message stored;
+    struct slice rest = slice_of(data, size);
+    size_t end = 0;            /* The end of the last blank. */
+    uint32_t original_crc = 0; /* The checksum that the data had up to there. */
+    enum status status;
+    while ((status = stored_message_next(&rest, segment, &stored)) == ST_OK) {
+        if (!has_departed(departed, stored.number) || !has_contents(&stored))
+            continue;
+        original_crc = crc32c(original_crc, data + end, size - rest.size - end);
+        end = size - rest.size;
+        b.at = data + end - stored.encoded.size;
+        b.original = stored;
+        encode_head(&b, 0, 0);
+        b.body_size = stored.encoded.size - b.head.size;
+        memset(b.at + b.head.size, 0, b.body_size);
+        b.zeros_crc = crc32c(0, b.at + b.head.size, b.body_size - 1);
+        (void)put_filler(&b, 0);
+    }
+    if (end > 0)
+        fit_filler(&b, crc32c(0, data, (size_t)(b.at - data)), original_crc);
+    bytes_fini(&b.head);
+    return status == ST_AGAIN ? size - rest.size : 0;
 }

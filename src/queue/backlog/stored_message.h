@@ -70,6 +70,24 @@ enum status stored_message_decode(struct slice encoded,
 /* Returns true if the body matches its CRC-32C. Any thread. */
 bool stored_message_is_intact(const struct stored_message *stored);
 
+/* The messages that have left a segment: those with a number below `front`, and those whose bit is
+ * set in `gone`, which is the bitmap of struct backlog_segment. */
+struct departed_messages {
+    uint32_t front;
+    struct slice gone;
+};
+
+/* Overwrites each departed message in `data` with a blank, which is an intact stored message of the
+ * same size, id and sort order that has only filler as its contents. `data` must start with a message
+ * of the given segment. Its CRC-32C does not change, so the file still matches its manifest entry.
+ *
+ * Returns the total size of the complete messages in `data`, and leaves the rest unchanged. Returns 0
+ * if a header is corrupt. Any thread. */
+size_t stored_messages_blank(uint8_t *data,
+                             size_t size,
+                             uint64_t segment,
+                             struct departed_messages departed) MUST_USE;
+
 /* Returns a copy of a stored message of q as a struct message with its body and history, for
  * inspection. The copy is in none of the queue's indexes. The caller must free it with
  * stored_message_unload() and must not pass it to a state operation. Core thread only. */

@@ -1,6 +1,6 @@
 /* Finds the segments that a snapshot lists, without loading the snapshot.
  *
- * The scanner skips all other frames, so its memory does not depend on the snapshot's size. It
+ * The scanner skips all other frames, so its memory does not depend on the number of messages. It
  * ignores malformed manifest entries, because the loader (queue/snapshot/snapshot_write.h) rejects
  * such a snapshot anyway. Any thread may use a scanner. */
 #ifndef HF_QUEUE_SNAPSHOT_SCAN_H
@@ -24,12 +24,13 @@ struct snapshot_scanner {
     uint64_t frame_at;    /* The offset of the current frame after the snapshot's header. */
     struct bytes pending; /* The start of the current frame. */
     const struct snapshot_archive_callbacks *archive; /* NULL to skip the archives. */
-    uint64_t queue; /* The number in the last queue frame, if `archive` is set. */
+    uint64_t queue;                                   /* The number in the last queue frame. */
+    struct bytes ordered; /* The numbers of the queues whose key-mode is `ordered`. */
     uint8_t format_version;
 };
 
 /* Scans the next bytes of a snapshot, and calls found_cb for each backlog entry that they
- * complete. The entry is borrowed, is not linked into any tree and has no `gone` bitmap. */
+ * complete. The entry is borrowed, is not linked into any tree and has no charges or key table. */
 void snapshot_scanner_feed(struct snapshot_scanner *scanner,
                            struct slice chunk,
                            void (*found_cb)(void *ctx, const struct backlog_segment *g),

@@ -215,6 +215,51 @@ START_TEST(every_corrupt_bit_of_a_stored_message_is_detected)
 }
 END_TEST
 
+/* The file has a message of every size from the minimum on. _i is the front. */
+START_TEST(blanks_are_intact_and_keep_the_checksum_of_their_file)
+{
+    struct queue *q = make_queue("q", KEY_MODE_NONE);
+    struct bytes file = {0};
+    struct bytes copy = {0};
+    for (uint32_t number = 0; number < 8; number++) {
+        struct message m = *publish(q, rig_id(&rig), "", (uint8_t)(5 + number), 0);
+        m.fields.body_size = number;
+        m.fields.body_crc = crc32c(0, m.body->data, number);
+        (void)stored_message_put(&file, &m, 7, (uint32_t)file.size, number);
+    }
+    for (unsigned bits = 0; bits <= UINT8_MAX; bits++) {
+        const struct departed_messages departed = {(uint32_t)_i,
+                                                   slice_of(&(uint8_t){(uint8_t)bits}, 1)};
+        struct stored_message was, now;
+        bytes_clear(&copy);
+        bytes_put(&copy, file.data, file.size);
+        bytes_put(&copy, file.data, 50); /* An incomplete message. */
+        ck_assert_uint_eq(stored_messages_blank(copy.data, copy.size, 7, departed), file.size);
+        ck_assert_uint_eq(crc32c(0, copy.data, file.size), crc32c(0, file.data, file.size));
+        struct slice before = slice_of(file.data, file.size);
+        struct slice after = slice_of(copy.data, file.size);
+        while (stored_message_next(&before, 7, &was) == ST_OK) {
+            ck_assert_int_eq(stored_message_next(&after, 7, &now), ST_OK);
+            ck_assert(stored_message_is_intact(&now));
+            ck_assert(now.offset == was.offset && now.number == was.number &&
+                      now.message.order == was.message.order &&
+                      now.message.fields.priority == was.message.fields.priority);
+            ck_assert_mem_eq(&now.message.id, &was.message.id, UUID_SIZE);
+            if (was.number >= departed.front && (bits >> was.number & 1) == 0)
+                ck_assert(slice_equal(now.encoded, was.encoded));
+            else
+                for (size_t i = 0; i < now.body.size; i++)
+                    ck_assert_uint_le(now.body.data[i], 1);
+        }
+    }
+    copy.data[STORED_HEADER_BYTES] ^= 1;
+    ck_assert_uint_eq(stored_messages_blank(copy.data, copy.size, 7, (struct departed_messages){}),
+                      0);
+    bytes_fini(&file);
+    bytes_fini(&copy);
+}
+END_TEST
+
 /* Flips a bit in the first message body of the open entry, as a disk fault would. */
 static void
 corrupt_open_entry(void)
@@ -466,6 +511,7 @@ suite_backlog(void)
     tcase_add_test(tc, files_change_only_when_the_record_commits);
     tcase_add_test(tc, a_new_bitmap_has_no_bits_of_a_discarded_one);
     tcase_add_test(tc, every_corrupt_bit_of_a_stored_message_is_detected);
+    tcase_add_loop_test(tc, blanks_are_intact_and_keep_the_checksum_of_their_file, 0, 4);
     tcase_add_test(tc, a_log_with_a_corrupt_body_can_be_replayed_through_a_page_out);
     tcase_add_test(tc, a_corrupt_body_in_a_page_in_marks_only_that_message);
     tcase_add_test(tc, a_paged_out_copy_of_a_resident_message_is_discarded);
