@@ -4,6 +4,8 @@
 #include "admin/args.h"
 #include "admin/authz.h"
 #include "broker/core/work.h"
+#include "queue/metadata_fields.h"
+#include "queue/topic/subscription.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -71,9 +73,30 @@ page_skip(struct page *p, uint64_t part)
     pass(p, (struct page_position){p->current.other, p->current.name, part});
 }
 
+/* Returns true if the entry passes --name-prefix. These names have no index, so a page examines the
+ * entries one by one. */
+static bool
+has_name_prefix(const struct page *p, const struct name_entry *e)
+{
+    const char *prefix = p->command->options.name_prefix;
+    if (prefix == NULL)
+        return true;
+    work_charge(command_broker(p->command), WORK_VISIT_STEPS);
+    const struct queue *q = p->index == NAMES_OF_KEYS ? NULL
+                            : p->index == NAMES_OF_SUBSCRIPTIONS
+                                ? subscription_receiver(e->subscription)
+                                : e->queue;
+    return slice_begins_with(e->name, prefix) || slice_begins_with(name_plain(e->name), prefix) ||
+           slice_begins_with(virtual_host_split(e->name).name, prefix) ||
+           (q != NULL && slice_begins_with(
+                             metadata_original_name(metadata_slice(q->metadata), e->name), prefix));
+}
+
 static void
 visit(struct page *p, struct slice topic, const struct name_entry *e)
 {
+    if (!has_name_prefix(p, e))
+        return;
     bool is_resumed = slice_equal(topic, p->after.other) && slice_equal(e->name, p->after.name);
     p->current = (struct page_position){topic, e->name, e->part};
     p->listed_part = is_resumed ? p->after.part : 0;
@@ -254,7 +277,8 @@ bool
 page_is_empty_list(const struct page *p)
 {
     return p->rows == 0 && !p->has_more && p->command->options.after == NULL &&
-           p->command->options.prefix == NULL && p->command->options.vhost == NULL;
+           p->command->options.prefix == NULL && p->command->options.name_prefix == NULL &&
+           p->command->options.vhost == NULL;
 }
 
 void

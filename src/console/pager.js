@@ -22,8 +22,9 @@ export async function fetchRows(command, array, { count, after, ...fields }) {
 }
 
 /** Returns the state and the controls of a paged list. `fields` are added to each request. A list with
- * `isByHost` follows the filter by virtual host. */
-export function pager(command, array, { isByHost, ...fields } = {}) {
+ * `isByHost` follows the filter by virtual host. With `isOfQueues`, the rows have the names of queues or topics, and
+ * the filter also finds them by their names within their virtual hosts. */
+export function pager(command, array, { isByHost, isOfQueues, ...fields } = {}) {
   const vhost = () => (isByHost ? chosenHost() : undefined);
   let prefix = "";
   let starts = []; // The "after" values of the pages from the second to the current one.
@@ -42,10 +43,8 @@ export function pager(command, array, { isByHost, ...fields } = {}) {
   return {
     async load() {
       const pages = starts;
-      return {
-        pages,
-        ...(await fetchRows(command, array, { count: 50, ...fields, vhost: vhost(), prefix, after: pages.at(-1) })),
-      };
+      const filters = { vhost: vhost(), [isOfQueues ? "name-prefix" : "prefix"]: prefix || undefined };
+      return { pages, ...(await fetchRows(command, array, { count: 50, ...fields, ...filters, after: pages.at(-1) })) };
     },
     filter: (label = "Name begins with") => [isByHost && hostFilter(() => go([])), filterField(label, prefix, filter)],
     /** Returns the text for a page without rows. `text` applies if the whole list is empty. */

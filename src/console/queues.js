@@ -154,7 +154,7 @@ export function noQueues() {
 const total = () => count(connection.overview.total.queues, "queue");
 
 function allQueuesScreen() {
-  const list = pager("queue/list", "queues", { isByHost: true });
+  const list = pager("queue/list", "queues", { isByHost: true, isOfQueues: true });
   const view = (page) => [
     head(h("h1", "Queues by name"), h("span.soft", total()), list.filter()),
     table({

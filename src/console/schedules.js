@@ -209,7 +209,7 @@ export function scheduleSection(target) {
 /** Lists the schedules of one target, or of all targets if there are no arguments. */
 export function schedulesScreen(kind, name) {
   const target = name && targetOf(kind, name);
-  const list = pager("schedule/list", "schedules", { queue: target });
+  const list = pager("schedule/list", "schedules", { queue: target, isOfQueues: true });
   const title = target ? `Schedules of ${target}` : "Schedules";
   const view = (page) =>
     h(

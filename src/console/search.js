@@ -20,7 +20,7 @@ let searching; // the promise of the latest search
 /** A search for a part of a name examines every queue, so a large cluster is first searched by prefix. */
 async function findQueues(text) {
   if (connection.overview?.total.queues > MANY_QUEUES) {
-    const { rows } = await fetchRows("queue/list", "queues", { prefix: text, count: MAX_QUEUES });
+    const { rows } = await fetchRows("queue/list", "queues", { "name-prefix": text, count: MAX_QUEUES });
     const queues = rows.filter(({ kind }) => kind !== "topic");
     if (queues.length > 0) return queues;
   }
@@ -87,7 +87,7 @@ async function onKey(event) {
 }
 
 export function openFindJobDialog(queue) {
-  async function open({ job }) {
+  async function open({ job = "" }) {
     try {
       closeDialogAndVisit(route("message", (await runCommand("job/show", { queue, job })).id, queue));
     } catch (error) {

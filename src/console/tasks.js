@@ -65,7 +65,7 @@ function taskItem(task) {
 export const taskList = (tasks) => h("ul", { "data-steady": true }, tasks.map(taskItem));
 
 export function tasksScreen() {
-  const list = pager("task/list", "tasks", { count: MAX_LISTED });
+  const list = pager("task/list", "tasks", { count: MAX_LISTED, isOfQueues: true });
   function view(page) {
     const tasks = page.rows.filter(isReal).sort((a, b) => isRunning(b) - isRunning(a) || b.started_ms - a.started_ms);
     return h(

@@ -45,7 +45,7 @@ function destination({ subscription: name, original_destination: original }, has
 }
 
 export function topicsScreen() {
-  const list = pager("topic/list", "topics", { isByHost: true });
+  const list = pager("topic/list", "topics", { isByHost: true, isOfQueues: true });
   const view = (page) =>
     h(
       "div.column",
@@ -125,7 +125,7 @@ function subscriptions(topic) {
 }
 
 export function subscriptionsScreen(topic) {
-  const list = pager("subscription/list", "subscriptions", { topic });
+  const list = pager("subscription/list", "subscriptions", { topic, isOfQueues: true });
   const title = `Destinations of ${topic}`;
   const name = (row) => [destination(row, row.messages != null), subscriptionNotes(row)];
   const view = (page) =>
