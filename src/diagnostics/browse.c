@@ -17,6 +17,7 @@
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 #include "queue/message/origin.h"
+#include "queue/message/outcomes.h"
 #include "queue/topic/envelope.h"
 
 #include <string.h>
@@ -109,6 +110,10 @@ put_fields(struct json_writer *w,
         json_put_text(w, "key", utf8_prefix(message_key(m), LIMIT_KEY_BYTES));
     if (m->fields.job_size > 0)
         json_put_text(w, "job", utf8_prefix(job_id_text(message_job_id(m)), JOB_ID_BYTES));
+    uint8_t buffer[PUBLISHER_ID_BYTES];
+    const struct slice publisher_id = outcome_publisher_id(m, buffer);
+    if (m->fields.job_size == 0 && publisher_id.size > 0)
+        json_put_text(w, "publisher_id", publisher_id);
     if (state != BROWSE_DEAD && m->delivery.retries > 0)
         json_put_u64(w, "retries", m->delivery.retries);
     if (state == BROWSE_DELAYED || state == BROWSE_RETRYING)

@@ -2,7 +2,7 @@
 // one tab.
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, it } from "node:test";
-import { closeAll, connect, openChannel } from "../e2e/amqp091/support.mjs";
+import { closeAll, connect, get, openChannel, publish } from "../e2e/amqp091/support.mjs";
 import { Cluster, until } from "../e2e/lib/harness.mjs";
 import { DESKTOP, Tab, launch } from "./browser.mjs";
 import { Queue } from "./clients.mjs";
@@ -246,6 +246,34 @@ describe("a typed name", () => {
     await tab.answer("Save");
     assert.equal(ctl("queue", "show", "shop~orders").settings["dead-letter-queue"], "shop~failed");
   });
+
+  it("filters each list by the names that it shows, in all virtual hosts", async () => {
+    const name = "App.Events:Order Placed";
+    const channel = await channelIn("mall");
+    await channel.assertExchange(name, "fanout");
+    for (const queue of [name, "basket"]) {
+      await channel.assertQueue(queue);
+      await channel.bindQueue(queue, name, "");
+    }
+    ctl("topic", "create", "mall~offers");
+    for (const [schedule, topic] of Object.entries({ placed: name, offered: "offers" }))
+      ctl("schedule", "create", schedule, "--topic", topic, "--vhost", "mall", "--every", "1d", "--body", "x");
+    for (const queue of [name, "basket"]) ctl("msg", "promote", "--queue", queue, "--vhost", "mall", "--all");
+    const { topic } = ctl("topic", "show", name, "--vhost", "mall");
+    for (const [path, typed, wanted, other] of [
+      ["topics", "App.Events:Order P", name, "offers"],
+      ["topics", "off", "offers", name],
+      ["schedules", "App.Events:O", "placed", "offered"],
+      ["schedules", "offers", "offered", "placed"],
+      ["queues/all", "bask", "basket", name],
+      [`subscriptions/${topic}`, "App.Events:", name, "basket"],
+      ["tasks", "bask", "basket", "App.Events"],
+    ]) {
+      await tab.visit(path, other);
+      await page.getByLabel(/name begins with/i).fill(typed);
+      await tab.sees(new RegExp(`^(?!.*${other}).*${wanted}`));
+    }
+  });
 });
 
 describe("a form", () => {
@@ -382,5 +410,54 @@ describe("a test message", () => {
     await tab.answer("Send");
     await tab.sees("Accepted as");
     assert.equal(queue.show().messages, 2);
+  });
+});
+
+describe("a search", () => {
+  it("opens an exact match, and only lists a partial one", async () => {
+    await newQueue("numbered").publish(1, () => ({ body: "work", jobid: "j-12345" }));
+    const channel = await channelIn();
+    await channel.assertQueue("buried");
+    await channel.assertQueue("placed", { deadLetterExchange: "", deadLetterRoutingKey: "buried" });
+    for (const messageId of ["o-1234", "o-12345"]) {
+      await publish(channel, "", "placed", "order", { messageId });
+      channel.reject(await get(channel, "placed", {}), false);
+    }
+    await until(() => ctl("queue", "show", "buried").messages === 2);
+    ctl("msg", "purge", "buried", "--count", "1", "--yes");
+    await tab.visit("queues", /buried 1 .* numbered 1 |numbered 1 .* buried 1 /);
+
+    await tab.search("j-12");
+    await tab.sees(/Found 1 message .* Partial j-12345 numbered/);
+    await tab.search("o-1234");
+    await tab.sees(/placed Dead-lettered .* Partial o-12345 buried/);
+    await tab.examine("find-partial");
+    await tab.search("o-12345");
+    await tab.sees(/dead-lettered in placed.* Publisher's id o-12345/);
+    await tab.visit("queue/numbered", "Find a job");
+    await tab.click("Find a job");
+    await tab.fill({ "Job id": " j-12345 " });
+    await tab.answer("Find");
+    await tab.sees("Cancel the job");
+  });
+
+  it("puts the exact match before any number of partial ones", async () => {
+    const queue = newQueue("crowded");
+    await queue.publish(151, (n) => ({ body: "work", jobid: n < 150 ? `c-1234${n}` : "c-1234" }));
+    await tab.visit("queues", "crowded 151");
+    await tab.search("c-1234");
+    await tab.sees(/Further partial matches are not shown .* Body Exact c-1234 crowded Waiting work Partial c-12340 /);
+  });
+
+  it("does not say that there is no message if it has skipped queues", async () => {
+    const channel = await channelIn();
+    for (let n = 0; n < 50; n++) await channel.assertQueue(`filler-${n}`);
+    await tab.visit("queues", "Not listed");
+    await tab.search("nowhere to be found");
+    await tab.sees(/The search is incomplete .* that the overview does not list/);
+    await tab.switchKey(ctl("key", "create", "partial", "--allow", "filler-0:monitor filler-1:inspect"));
+    await tab.search("c-1234");
+    await tab.sees(/The search is incomplete .* 1 queue whose messages this key may not read/);
+    await tab.switchKey(cluster.info.access_key);
   });
 });
