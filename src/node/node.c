@@ -26,5 +26,9 @@ node_queue_settings(const struct node *n, enum queue_tier tier, uint64_t *ret_se
     for (unsigned i = 0; i < SETTING_COUNT; i++)
         if (n->config->has_setting[i])
             ret_settings[i] = n->config->settings[i];
+    /* A file that merely lists the default must not limit the queues that SQS creates. */
+    if (ret_settings[SETTING_KEY_LIMIT] == KEY_LIMIT_ONE &&
+        !key_mode_is_unlimited(ret_settings[SETTING_KEY_MODE]))
+        ret_settings[SETTING_KEY_LIMIT] = KEY_LIMIT_DEFAULT;
     ret_settings[SETTING_LOG_LEVEL] = n->config->log_level;
 }

@@ -274,7 +274,7 @@ index_move_message(struct message *m, const struct message_position *to)
     struct queue *q = to->queue;
     assert((to->state == MESSAGE_UNACKED) == (to->consumer != NULL));
     if (m->key != NULL)
-        keys_leave(m->queue, m, q == m->queue ? to->state : MESSAGE_NONE);
+        keys_leave(m->queue, m, to);
     unlink_from_state(m->queue, m);
     move_ids(m, q, to->state);
     if (q != m->queue && m->state != MESSAGE_NONE) {

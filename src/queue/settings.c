@@ -180,7 +180,7 @@ setting_parse(enum setting_id id, struct slice text, uint64_t *ret_value)
     }
     if (value < table[id].min || value > table[id].max)
         return ST_RANGE;
-    *ret_value = value;
+    *ret_value = id == SETTING_KEY_LIMIT && value == 1 ? KEY_LIMIT_ONE : value;
     return ST_OK;
 }
 
@@ -235,7 +235,28 @@ settings_defaults(enum queue_tier tier, uint64_t *ret_values)
 uint64_t
 setting_effective(const uint64_t *values, enum setting_id id)
 {
-    return values[id] == SETTING_AUTO && table[id].has_auto ? table[id].max : values[id];
+    return values[id] == SETTING_AUTO && table[id].has_auto ? table[id].max
+                                                            : setting_shown(values, id, values[id]);
+}
+
+uint64_t
+setting_given(enum setting_id id, uint64_t value)
+{
+    return id == SETTING_KEY_LIMIT && value == KEY_LIMIT_ONE ? 1 : value;
+}
+
+uint64_t
+setting_shown(const uint64_t *values, enum setting_id id, uint64_t value)
+{
+    bool is_unlimited = id == SETTING_KEY_LIMIT && value == KEY_LIMIT_DEFAULT &&
+                        key_mode_is_unlimited(values[SETTING_KEY_MODE]);
+    return is_unlimited ? table[id].max : setting_given(id, value);
+}
+
+unsigned
+setting_since(enum setting_id id, uint64_t value)
+{
+    return id == SETTING_KEY_LIMIT && value == KEY_LIMIT_ONE ? 2 : table[id].since;
 }
 
 uint64_t
@@ -254,7 +275,7 @@ settings_put(struct bytes *out, enum queue_tier tier, const uint64_t *values)
     for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
         if (table[id].since > FORMAT_VERSION_FIRST && values[id] == setting_default(tier, id))
             continue;
-        (void)format_puts(out, table[id].since, true);
+        (void)format_puts(out, setting_since(id, values[id]), true);
         out->data[count_at]++;
         bytes_put_u8(out, (uint8_t)id);
         bytes_put_varint(out, values[id]);
@@ -272,7 +293,7 @@ settings_get(struct reader *r, enum queue_tier tier, uint64_t *ret_values)
         uint64_t value = read_varint(r);
         if (r->bad || id < min_id)
             return ST_CORRUPT;
-        if (id >= SETTING_COUNT || !format_has(r->version, table[id].since))
+        if (id >= SETTING_COUNT || !format_has(r->version, setting_since(id, value)))
             return ST_VERSION;
         ret_values[id] = value;
         min_id = id + 1u;

@@ -71,14 +71,27 @@ enum dead_letter_policy {
 enum key_mode {
     KEY_MODE_NONE,
     KEY_MODE_ORDERED,
-    KEY_MODE_LIMIT,
+    KEY_MODE_LIMIT, /* Like KEY_MODE_FAIR, but key-limit is 1 by default. */
     KEY_MODE_FAIR,
     /* Like KEY_MODE_FAIR, but message groups (broker/delivery/selective.h) take precedence. */
     KEY_MODE_AUTO,
 };
 
+/* Returns true if the keys take turns, and key-limit applies. */
 static inline bool
 key_mode_is_fair(uint64_t mode)
+{
+    return mode >= KEY_MODE_LIMIT;
+}
+
+/* The stored key-limit of a queue on which nobody has set one. It sets no limit in the modes `fair`
+ * and `auto`, so a chosen limit of 1 has another stored value, which needs format version 2. */
+#define KEY_LIMIT_DEFAULT 1
+#define KEY_LIMIT_ONE     0
+
+/* Returns true if KEY_LIMIT_DEFAULT sets no limit in this mode. */
+static inline bool
+key_mode_is_unlimited(uint64_t mode)
 {
     return mode >= KEY_MODE_FAIR;
 }
@@ -227,6 +240,13 @@ void settings_defaults(enum queue_tier tier, uint64_t *ret_values);
 /* Returns the number that a stored value stands for. SETTING_AUTO stands for the setting's maximum in
  * this release. For max-tasks, use setting_max_tasks() instead. */
 uint64_t setting_effective(const uint64_t *values, enum setting_id id);
+/* Returns the number that setting_parse() has stored as `value`. The two differ only for key-limit. */
+uint64_t setting_given(enum setting_id id, uint64_t value);
+/* Works like setting_given(), but also for a default, whose meaning can depend on the other `values`
+ * of the queue. */
+uint64_t setting_shown(const uint64_t *values, enum setting_id id, uint64_t value);
+/* Returns the format version that introduced this value of the setting. */
+unsigned setting_since(enum setting_id id, uint64_t value);
 /* Returns the max-tasks that applies on a node with memory_bytes of memory. For SETTING_AUTO, that is
  * the memory divided by 64 KiB, from 1,000 to 100,000. The nodes can differ in this result, so the
  * replicated state must not depend on it. */

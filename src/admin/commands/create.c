@@ -339,11 +339,12 @@ compare(struct command *command, const struct queue *q, enum queue_kind kind)
         if (id == SETTING_DEAD_LETTER_QUEUE && set.items[i].value == q->settings[id] &&
             set.items[i].value != 0)
             grants_repeat_target(command_broker(command), q);
-        if (set.items[i].value == q->settings[id])
+        uint64_t value = setting_shown(q->settings, id, q->settings[id]);
+        if (setting_shown(q->settings, id, set.items[i].value) == value)
             continue;
-        command_put_setting(&w, s, id, q->settings[id]);
+        command_put_setting(&w, s, id, value);
         bytes_printf(&command->text, "\n%-28s remains %s", setting_info(id)->name,
-                     command_format_setting(s, id, q->settings[id]).text);
+                     command_format_setting(s, id, value).text);
     }
     json_object_end(&w);
     json_object_end(&w);

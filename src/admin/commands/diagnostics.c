@@ -423,7 +423,7 @@ put_setting(const struct command *command,
             enum setting_id id)
 {
     struct setting_permission needed = command_setting_permission(command, q, id);
-    uint64_t value = q->settings[id];
+    uint64_t value = setting_shown(q->settings, id, q->settings[id]);
     const struct setting_info *info = setting_info(id);
     struct value_text shown = command_format_setting(command_state(command), id, value);
     json_object_begin(w, NULL);
@@ -534,8 +534,9 @@ static void
 print_setting(struct command *command, const struct queue *q, enum setting_id id)
 {
     const char *help = setting_info(id)->help;
+    uint64_t value = setting_shown(q->settings, id, q->settings[id]);
     bytes_printf(&command->text, "\n  %s=%s", setting_info(id)->name,
-                 command_format_setting(command_state(command), id, q->settings[id]).text);
+                 command_format_setting(command_state(command), id, value).text);
     while (*help != '\0') {
         size_t size = strnlen(help, HELP_COLUMNS);
         while (help[size] != '\0' && help[size] != ' ' && size > 1)

@@ -80,7 +80,8 @@ put_settings(struct json_writer *w, const struct command *command, const struct 
     json_object_begin(w, "settings");
     for (enum setting_id id = 0; id < SETTING_COUNT; id++)
         if (setting_exists_for(kind, id))
-            command_put_setting(w, command_state(command), id, q->settings[id]);
+            command_put_setting(w, command_state(command), id,
+                                setting_shown(q->settings, id, q->settings[id]));
     json_object_end(w);
 }
 
@@ -187,8 +188,10 @@ describe_setting(struct command *command,
                  uint64_t default_value)
 {
     const struct state *s = command_state(command);
-    const struct value_text value = command_format_setting(s, id, q->settings[id]);
-    const struct value_text usual = command_format_setting(s, id, default_value);
+    const struct value_text value =
+        command_format_setting(s, id, setting_shown(q->settings, id, q->settings[id]));
+    const struct value_text usual =
+        command_format_setting(s, id, setting_shown(q->settings, id, default_value));
     bytes_printf(&command->text, "\n  %-28s ", setting_info(id)->name);
     if (value.text[0] == '\0')
         bytes_put_text(&command->text, "- (the queue was deleted)");

@@ -67,10 +67,11 @@ note_publishing(const struct notes *n, const uint64_t *v)
 static void
 note_delivery(const struct notes *n, const uint64_t *v)
 {
-    bool is_one_at_a_time = v[SETTING_KEY_MODE] == KEY_MODE_ORDERED && v[SETTING_KEY_LIMIT] == 1;
-    if (v[SETTING_KEY_MODE] != KEY_MODE_LIMIT && !is_one_at_a_time)
+    bool is_one_at_a_time =
+        v[SETTING_KEY_MODE] == KEY_MODE_ORDERED && setting_effective(v, SETTING_KEY_LIMIT) == 1;
+    if (!key_mode_is_fair(v[SETTING_KEY_MODE]) && !is_one_at_a_time)
         note(n, SETTING_KEY_LIMIT, BIT(KEY_MODE),
-             " has no effect with this key-mode: set key-mode=limit");
+             " has no effect with this key-mode: set key-mode=auto");
     if (v[SETTING_DELIVERY_BURST] != 0 && v[SETTING_DELIVERY_RATE] == 0)
         note(n, SETTING_DELIVERY_BURST, BIT(DELIVERY_RATE),
              " has no effect without a rate: set one, such as delivery-rate=10/s");

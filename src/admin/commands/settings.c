@@ -355,14 +355,17 @@ describe(struct command *command,
     }
     json_object_begin(&w, "settings");
     for (uint32_t i = 0; i < set->count; i++)
-        command_put_setting(&w, s, set->items[i].id, set->items[i].value);
+        command_put_setting(&w, s, set->items[i].id,
+                            setting_given(set->items[i].id, set->items[i].value));
     json_object_end(&w);
     json_object_begin(&w, "before");
     for (uint32_t i = 0; i < set->count; i++) {
         enum setting_id id = set->items[i].id;
-        struct value_text old = command_format_setting(s, id, q->settings[id]);
-        struct value_text now = command_format_setting(s, id, set->items[i].value);
-        command_put_setting(&w, s, id, q->settings[id]);
+        uint64_t before = setting_shown(q->settings, id, q->settings[id]);
+        struct value_text old = command_format_setting(s, id, before);
+        struct value_text now =
+            command_format_setting(s, id, setting_given(set->items[i].id, set->items[i].value));
+        command_put_setting(&w, s, id, before);
         bytes_printf(&command->text, "%s%-28s %s, was %s", command->text.size > 0 ? "\n" : "",
                      setting_info(id)->name, now.text[0] != '\0' ? now.text : "-",
                      old.text[0] != '\0' ? old.text : "-");

@@ -356,7 +356,7 @@ has_passed_little(struct step *s, const struct backlog_segment *g)
            measure_before(s, &walk, g, min_bytes) < min_bytes;
 }
 
-/* Requests the first due shared segment if the queue is starved, or if the key-mode is `fair` and
+/* Requests the first due shared segment if the queue is starved, or if the keys take turns and
  * share_bytes allows a read. If the starved consumers have refused resident messages before that
  * segment, the request is a look-ahead for other message keys or for a selector. */
 static void

@@ -162,7 +162,7 @@ put_setting(const struct broker *b, struct draft *d, enum setting_id id, uint64_
     } else if (setting_value_name(id, value).size > 0) {
         json_put_text(&d->w, name, setting_value_name(id, value));
     } else {
-        json_put_u64(&d->w, name, value);
+        json_put_u64(&d->w, name, setting_given(id, value));
     }
 }
 

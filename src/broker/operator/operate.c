@@ -347,6 +347,10 @@ broker_complete_key_mode(struct record_settings_set *set, const uint64_t *settin
         else if (set->items[i].id == SETTING_KEY_MODE)
             at = i;
     uint64_t mode = at < set->count ? set->items[at].value : settings[SETTING_KEY_MODE];
+    for (uint32_t i = 0; i < set->count; i++)
+        if (set->items[i].id == SETTING_KEY_LIMIT && set->items[i].value == KEY_LIMIT_ONE &&
+            (mode == KEY_MODE_LIMIT || mode == KEY_MODE_ORDERED))
+            set->items[i].value = KEY_LIMIT_DEFAULT;
     if (mode == key_mode_for_rate(mode, rate) || at == SETTING_COUNT)
         return;
     set->items[at].id = SETTING_KEY_MODE;
@@ -358,7 +362,9 @@ bool
 operate_may_set_value(enum setting_id id, uint64_t value)
 {
     const struct setting_info *info = setting_info(id);
-    return (value >= info->min && value <= info->max) || (info->has_auto && value == SETTING_AUTO);
+    return (value >= info->min && value <= info->max) ||
+           (info->has_auto && value == SETTING_AUTO) ||
+           (id == SETTING_KEY_LIMIT && value == KEY_LIMIT_ONE);
 }
 
 bool
@@ -393,9 +399,13 @@ operate_set_settings(struct broker *b,
     st = record_check(&record, b->state->format_version);
     if (st != ST_OK)
         return st;
+    broker_complete_key_mode(&record.settings, q->settings);
     for (uint32_t i = 0; i < set->count; i++) {
         if (!operate_may_set_value(set->items[i].id, set->items[i].value))
             return ST_RANGE;
+        if (!format_has(b->state->format_version,
+                        setting_since(set->items[i].id, record.settings.items[i].value)))
+            return ST_VERSION;
         if (set->items[i].id == SETTING_ARCHIVE_MAX_BYTES && set->items[i].value > 0 &&
             topic_is_exchange(q))
             return ST_RANGE;
@@ -411,7 +421,6 @@ operate_set_settings(struct broker *b,
             set->items[i].value != q->settings[SETTING_DEAD_LETTER_QUEUE])
             return ST_CONFLICT;
     }
-    broker_complete_key_mode(&record.settings, q->settings);
     stats_end_intervals(b, q, set);
     const struct queue *old_dlq = queue_dead_target(b->state, q);
     batch_pin(b);

@@ -29,6 +29,7 @@
 #include "broker/delivery/settle.h"
 #include "broker/delivery/withdraw.h"
 #include "queue/message/handle_index.h"
+#include "queue/message/keys.h"
 #include "queue/message/message_history.h"
 #include "queue/message/waiting.h"
 
@@ -103,11 +104,9 @@ is_earlier_handle(const struct message *m, const struct api_receipt_handle *hand
 static bool
 blocks_its_key(const struct message *m, uint64_t now_ms)
 {
-    uint64_t mode = m->queue->settings[SETTING_KEY_MODE];
     bool is_in_flight =
         m->state == MESSAGE_UNACKED || (m->state == MESSAGE_LEASED && m->until_ms > now_ms);
-    return is_in_flight && m->fields.key_size > 0 &&
-           (mode == KEY_MODE_ORDERED || mode == KEY_MODE_LIMIT);
+    return is_in_flight && m->fields.key_size > 0 && keys_are_limited(m->queue);
 }
 
 /* Returns true if the receipt handle entitles this request to delete m or to change its

@@ -118,6 +118,8 @@ export interface Settings {
   defaultDurability?: 0 | 1 | 2;
   /** With `ordered`, the messages of one message key are handled one at a time and in order. */
   keyMode?: "none" | "ordered" | "limit" | "fair" | "auto";
+  /** How many messages of one key are handled at once if `keyMode` is `limit`, `fair` or `auto`. */
+  keyLimit?: number | "unlimited";
   /** The maximum rate of deliveries to all consumers together, such as `"10/s"`, `"500/d"` or `"1/10m"`. */
   deliveryRate?: string;
   /** How many messages `deliveryRate` allows at once. The default is 0, which spaces the deliveries evenly. */

@@ -7,6 +7,10 @@
  * waiting. In the other modes, a key has one sub-queue per priority, which contains
  * only waiting messages.
  *
+ * If a key was served after the first message of a sub-queue became ready, the sub-queue waits for
+ * its turn in a second tree, which is in the order of those deliveries. The next message is the
+ * better of the first ones of both trees.
+ *
  * Each sub-queue caches the values by which the tree sorts it. A search of the tree
  * therefore accesses no messages, and a sub-queue is reinserted only if those values
  * change.
@@ -21,6 +25,7 @@
 #include "base/minmax.h"
 #include "queue/backlog/backlog.h"
 #include "queue/backlog/key_plan.h"
+#include "queue/index.h"
 #include "queue/message/waiting.h"
 #include "queue/work_steps.h"
 
@@ -29,19 +34,27 @@
 
 /* The number of messages that one call of keys_index_earlier() examines. */
 #define EARLIER_STEP_MESSAGES 256
+/* The sub-queues and segments that keys_count_startable() examines, and the messages of each. */
+#define SAMPLE_KEYS           1024
+#define SAMPLE_MEMBERS        16
 
 struct keys {
     enum key_mode mode;
+    uint64_t limit; /* The messages that a key may have in flight, or UINT64_MAX. */
     struct map by_name;
     /* The sub-queues whose first message may be delivered once it is ready, ordered by
-     * their sort_key. */
+     * their sort_key. Those with a turn are in `served`. */
     struct tree eligible;
-    /* If key-mode is `ordered`, the sub-queues in the state SUBQUEUE_PARKED, sorted by
-     * the order number of their first message. */
+    struct tree served;
+    /* The sub-queues in the state SUBQUEUE_PARKED, in the order in which a shared segment would
+     * have their first messages. */
     struct tree parked;
     /* The sub-queues in the state SUBQUEUE_HELD, sorted by held_by. */
     struct tree held;
     uint64_t members;
+    uint64_t turns;       /* The number of the last turn. */
+    uint64_t first_hash;  /* The hash of the first key that the index has had, or 0. */
+    bool have_differed;   /* See keys_have_differed(). */
     uint64_t throttled;   /* The number of throttled keys. */
     struct uuid examined; /* The id of the last message that keys_index_earlier() has examined. */
     bool is_interrupted;  /* See keys_search_is_interrupted(). */
@@ -51,6 +64,7 @@ struct sort_key {
     /* The first sort criterion. It combines the message key's in-flight count (`fair`
      * mode only) and the priority. */
     uint64_t rank;
+    uint64_t turn; /* That of the key, or 0 if the first message has become ready since. */
     /* ready_ms, order and id are copied from the sub-queue's first message. */
     uint64_t ready_ms;
     uint64_t order;
@@ -61,7 +75,7 @@ enum subqueue_state {
     /* The message key has too many messages in flight or is throttled. The sub-queue is in no
      * tree. */
     SUBQUEUE_BLOCKED,
-    SUBQUEUE_ELIGIBLE, /* The sub-queue is in the `eligible` tree. */
+    SUBQUEUE_ELIGIBLE, /* The sub-queue is in the tree `eligible` or `served`. */
     /* An earlier message is paged out in a segment that may contain any message keys.
      * The sub-queue is in the `parked` tree. */
     SUBQUEUE_PARKED,
@@ -88,6 +102,8 @@ struct message_key_group {
     struct map_node in_keys;
     struct subqueue *subqueues;
     uint64_t unacked;
+    uint64_t turn;    /* The number of the key's last turn, or 0. */
+    uint64_t turn_ms; /* The time of that turn, or 0. */
     /* True if this group is for a single message without a key. `name` is then the
      * message's id. In `fair` mode, all such messages share one group with an empty name. */
     bool is_own;
@@ -161,7 +177,7 @@ subqueue_of(const struct tree_node *in_eligible)
 static struct message *
 first_of(const struct subqueue *subqueue)
 {
-    return keys_member_message(tree_first(&subqueue->members));
+    return keys_member_message(subqueue->members.first);
 }
 
 static int
@@ -169,6 +185,8 @@ compare_sort_keys(const struct sort_key *a, const struct sort_key *b)
 {
     if (a->rank != b->rank)
         return compare_u64(a->rank, b->rank);
+    if (a->turn != b->turn)
+        return compare_u64(a->turn, b->turn);
     if (a->ready_ms != b->ready_ms)
         return compare_u64(a->ready_ms, b->ready_ms);
     return a->order != b->order ? compare_u64(a->order, b->order) : uuid_compare(&a->id, &b->id);
@@ -186,6 +204,17 @@ compare_parked(const struct tree_node *x, const struct tree_node *y)
     const struct sort_key *a = &subqueue_of(x)->sort_key;
     const struct sort_key *b = &subqueue_of(y)->sort_key;
     return a->order != b->order ? compare_u64(a->order, b->order) : uuid_compare(&a->id, &b->id);
+}
+
+static int
+compare_parked_by_time(const struct tree_node *x, const struct tree_node *y)
+{
+    const struct sort_key *a = &subqueue_of(x)->sort_key;
+    const struct sort_key *b = &subqueue_of(y)->sort_key;
+    int order = compare_u64((a->rank - 1) % MESSAGE_PRIORITIES, (b->rank - 1) % MESSAGE_PRIORITIES);
+    if (order == 0)
+        order = compare_u64(a->ready_ms, b->ready_ms);
+    return order != 0 ? order : compare_parked(x, y);
 }
 
 static int
@@ -244,8 +273,22 @@ add_key(struct keys *keys, struct name name)
     key->is_own = name.is_own;
     key->size = (uint8_t)name.text.size;
     memcpy(key->name, name.text.data, name.text.size);
-    map_insert(&keys->by_name, &key->in_keys, map_hash(key->name, key->size));
+    uint64_t hash = map_hash(key->name, key->size);
+    map_insert(&keys->by_name, &key->in_keys, hash);
+    if (keys->first_hash == 0)
+        keys->first_hash = hash;
+    keys->have_differed |= hash != keys->first_hash;
     return key;
+}
+
+/* Puts the key behind the others that are waiting. update_eligible() must follow. */
+static void
+take_turn(const struct queue *q, struct message_key_group *key)
+{
+    if (key->is_own || q->keys->mode == KEY_MODE_ORDERED)
+        return;
+    key->turn = ++q->keys->turns;
+    key->turn_ms = max_u64(q->state->outcomes.entry_ms, q->state->outcomes.clock_ms);
 }
 
 static bool
@@ -263,12 +306,18 @@ free_if_unused(struct keys *keys, struct message_key_group *key)
     mem_free(key);
 }
 
+static bool
+has_capacity(const struct queue *q, const struct message_key_group *key)
+{
+    return key->unacked < q->keys->limit || key->is_own;
+}
+
 /* m need not be in the index. */
 static bool
-has_throttled_key(const struct message *m)
+has_blocked_key(const struct message *m)
 {
     const struct message_key_group *key = find_key(m->queue->keys, name_of(m));
-    return key != NULL && key->is_throttled;
+    return key != NULL && (key->is_throttled || !has_capacity(m->queue, key));
 }
 
 /* Returns the list pointer that refers to the sub-queue for m, or the final NULL
@@ -306,18 +355,19 @@ add_member(struct keys *keys, struct message_key_group *key, struct message *m)
 }
 
 /* Changes the state of a sub-queue and moves it to the tree for that state. */
-static void
+static inline void
 set_state(struct keys *keys, struct subqueue *subqueue, enum subqueue_state state)
 {
+    struct tree *eligible = subqueue->sort_key.turn == 0 ? &keys->eligible : &keys->served;
     if (subqueue->state == SUBQUEUE_ELIGIBLE)
-        tree_remove(&keys->eligible, &subqueue->in_eligible);
+        tree_remove(eligible, &subqueue->in_eligible);
     else if (subqueue->state == SUBQUEUE_PARKED)
         tree_remove(&keys->parked, &subqueue->in_eligible);
     else if (subqueue->state == SUBQUEUE_HELD)
         tree_remove(&keys->held, &subqueue->in_eligible);
     subqueue->state = state;
     if (state == SUBQUEUE_ELIGIBLE)
-        tree_insert(&keys->eligible, &subqueue->in_eligible);
+        tree_insert(eligible, &subqueue->in_eligible);
     else if (state == SUBQUEUE_PARKED)
         tree_insert(&keys->parked, &subqueue->in_eligible);
     else if (state == SUBQUEUE_HELD)
@@ -330,7 +380,8 @@ remove_member(struct keys *keys, struct message_key_group *key, const struct mes
     struct subqueue **at = find_subqueue(keys, key, m);
     struct subqueue *subqueue = *at;
     assert(subqueue != NULL);
-    struct tree_node *node = find_member(keys, subqueue, m);
+    struct tree_node *node =
+        first_of(subqueue) == m ? subqueue->members.first : find_member(keys, subqueue, m);
     assert(node != NULL && keys_member_message(node) == m);
     tree_remove(&subqueue->members, node);
     mem_free(CONTAINER_OF(node, struct member, in_key));
@@ -343,12 +394,6 @@ remove_member(struct keys *keys, struct message_key_group *key, const struct mes
 }
 
 static bool
-has_capacity(const struct queue *q, const struct message_key_group *key)
-{
-    return q->keys->mode != KEY_MODE_LIMIT || key->unacked < q->settings[SETTING_KEY_LIMIT];
-}
-
-static bool
 is_eligible(const struct queue *q,
             const struct message_key_group *key,
             const struct subqueue *subqueue)
@@ -357,27 +402,27 @@ is_eligible(const struct queue *q,
            !key->is_throttled;
 }
 
-static struct sort_key
+static inline struct sort_key
 sort_key_of(const struct queue *q,
             const struct message_key_group *key,
             const struct subqueue *subqueue)
 {
     const struct message *m = first_of(subqueue);
     uint64_t unacked = key_mode_is_fair(q->keys->mode) && !key->is_own ? key->unacked : 0;
-    return (struct sort_key){unacked * MESSAGE_PRIORITIES + m->fields.priority, m->ready_ms,
-                             m->order, m->id};
+    return (struct sort_key){unacked * MESSAGE_PRIORITIES + m->fields.priority,
+                             m->ready_ms <= key->turn_ms ? key->turn : 0, m->ready_ms, m->order,
+                             m->id};
 }
 
-static bool
+static inline bool
 is_indexed_correctly(const struct queue *q,
                      const struct message_key_group *key,
                      const struct subqueue *subqueue)
 {
-    if (!is_eligible(q, key, subqueue))
-        return subqueue->state == SUBQUEUE_BLOCKED;
+    if (subqueue->state == SUBQUEUE_BLOCKED)
+        return !is_eligible(q, key, subqueue);
     struct sort_key sort_key = sort_key_of(q, key, subqueue);
-    return subqueue->state != SUBQUEUE_BLOCKED &&
-           compare_sort_keys(&sort_key, &subqueue->sort_key) == 0;
+    return is_eligible(q, key, subqueue) && compare_sort_keys(&sort_key, &subqueue->sort_key) == 0;
 }
 
 /* Reports that the first message of a sub-queue may have become deliverable. */
@@ -429,20 +474,32 @@ is_member(const struct keys *keys, const struct message *m)
     return m->state == MESSAGE_WAITING || keys->mode == KEY_MODE_ORDERED;
 }
 
+static uint64_t
+limit_of(const struct queue *q)
+{
+    return keys_are_limited(q) && !keys_keep_order(q)
+               ? setting_effective(q->settings, SETTING_KEY_LIMIT)
+               : UINT64_MAX;
+}
+
 static struct keys *
 keys_of(struct queue *q)
 {
     enum key_mode mode = (enum key_mode)q->settings[SETTING_KEY_MODE];
+    if (q->keys != NULL && q->keys->mode == mode)
+        return q->keys;
     if (q->keys == NULL) {
         q->keys = mem_calloc(1, sizeof *q->keys);
         map_init(&q->keys->by_name);
         tree_init(&q->keys->eligible, compare_subqueues);
-        tree_init(&q->keys->parked, compare_parked);
+        tree_init(&q->keys->served, compare_subqueues);
         tree_init(&q->keys->held, compare_held);
     }
-    assert((q->keys->mode == mode || q->keys->by_name.count == q->keys->throttled) &&
+    assert(q->keys->by_name.count == q->keys->throttled &&
            "key-mode can change only while the queue is empty");
+    tree_init(&q->keys->parked, keys_keep_order(q) ? compare_parked : compare_parked_by_time);
     q->keys->mode = mode;
+    q->keys->limit = limit_of(q);
     return q->keys;
 }
 
@@ -453,8 +510,14 @@ keys_enter(struct queue *q, struct message *m)
         return;
     struct keys *keys = keys_of(q);
     struct message_key_group *key = m->key != NULL ? m->key : find_key(keys, name_of(m));
-    if (key == NULL)
+    if (key == NULL) {
         key = add_key(keys, name_of(m));
+        /* The index has forgotten the turn of a key whose whole backlog was on disk. The key would
+         * otherwise go first after each page-in. */
+        if (q->key_plan != NULL && key_mode_is_fair(keys->mode) && !key->is_own &&
+            backlog_first_due(q, message_key(m), UINT64_MAX) != NULL)
+            take_turn(q, key);
+    }
     m->key = key;
     key->unacked += m->state != MESSAGE_WAITING;
     if (is_member(keys, m))
@@ -463,7 +526,7 @@ keys_enter(struct queue *q, struct message *m)
 }
 
 void
-keys_leave(struct queue *q, struct message *m, enum message_state to)
+keys_leave(struct queue *q, struct message *m, const struct message_position *to)
 {
     if (!is_live(m->state))
         return;
@@ -475,7 +538,16 @@ keys_leave(struct queue *q, struct message *m, enum message_state to)
         remove_member(keys, key, m);
         report_less_urgent(q, m);
     }
-    if (is_live(to))
+    bool stays = to->queue == q && is_live(to->state);
+    /* A presettled delivery acknowledges a waiting message. */
+    if (m->state == MESSAGE_WAITING &&
+        (stays ? to->state != MESSAGE_WAITING : to->removal == REMOVED_ACKED))
+        take_turn(q, key);
+    /* The key's messages that are missing from the index have no other way to be reported. */
+    if (key->unacked + 1 == keys->limit && m->state != MESSAGE_WAITING &&
+        q->waiting_changes != NULL && !keys_are_indexed(q))
+        waiting_report_all(q->waiting_changes);
+    if (stays)
         return;
     m->key = NULL;
     update_eligible(q, key);
@@ -500,6 +572,28 @@ keys_set_throttled(struct queue *q, struct slice key, bool is_throttled)
         waiting_report_all(q->waiting_changes);
 }
 
+/* Updates the key of a message in flight, and adds the message if it is older than the index. */
+static void
+update_in_flight(struct queue *q, struct message *m)
+{
+    if (m->key != NULL)
+        update_eligible(q, m->key);
+    else if (m->fields.key_size > 0)
+        keys_enter(q, m);
+}
+
+static void
+update_all_in_flight(struct queue *q)
+{
+    for (struct tree_node *n = tree_first(&q->leased); n != NULL; n = tree_next(n))
+        update_in_flight(q, CONTAINER_OF(n, struct message, in_leased));
+    for (struct tree_node *n = tree_first(&q->session_order); n != NULL; n = tree_next(n)) {
+        const struct session *x = CONTAINER_OF(n, struct session, in_session_order);
+        LIST_FOREACH (node, &x->unacked)
+            update_in_flight(q, CONTAINER_OF(node, struct message, in_unacked));
+    }
+}
+
 void
 keys_mode_changed(struct queue *q, enum key_mode old)
 {
@@ -511,6 +605,9 @@ keys_mode_changed(struct queue *q, enum key_mode old)
     } else if (q->counts.messages > 0) {
         assert(old == KEY_MODE_NONE && q->settings[SETTING_KEY_MODE] == KEY_MODE_AUTO);
         (void)keys_of(q);
+        update_all_in_flight(q);
+    } else if (q->keys != NULL) {
+        (void)keys_of(q);
     }
 }
 
@@ -519,15 +616,12 @@ keys_mode_changed(struct queue *q, enum key_mode old)
 void
 keys_limit_changed(struct queue *q)
 {
-    if (q->settings[SETTING_KEY_MODE] != KEY_MODE_LIMIT)
+    if (q->keys == NULL || q->keys->limit == limit_of(q))
         return;
-    for (struct tree_node *n = tree_first(&q->leased); n != NULL; n = tree_next(n))
-        update_eligible(q, CONTAINER_OF(n, struct message, in_leased)->key);
-    for (struct tree_node *n = tree_first(&q->session_order); n != NULL; n = tree_next(n)) {
-        const struct session *x = CONTAINER_OF(n, struct session, in_session_order);
-        LIST_FOREACH (node, &x->unacked)
-            update_eligible(q, CONTAINER_OF(node, struct message, in_unacked)->key);
-    }
+    q->keys->limit = limit_of(q);
+    update_all_in_flight(q);
+    if (q->waiting_changes != NULL)
+        waiting_report_all(q->waiting_changes); /* See keys_allow_overtaking(). */
 }
 
 void
@@ -660,44 +754,47 @@ keys_index_earlier(const struct queue *q)
     return keys_are_indexed(q);
 }
 
-/* The eligible sub-queues are sorted by rank and then by ready time, so only the first
- * sub-queue of each rank has to be checked. A rank is a priority, or in `fair` mode a
- * combination of a priority and the key's number of in-flight messages.
+/* Returns true if neither the first message of this sub-queue nor a later one of its rank can be
+ * delivered. A rank is a priority, or in `fair` mode a combination of a priority and the key's number
+ * of in-flight messages.
  *
- * If a shared segment precedes a sub-queue, it also precedes the rest of that rank. The
- * exception is `ordered` mode, in which segments are compared by order number alone. */
-struct message *
-keys_ready(const struct queue *q, uint64_t now_ms)
+ * Within a rank, `eligible` is sorted by ready time, as the segments of a `fair` queue are. A shared
+ * segment that precedes one sub-queue therefore precedes the rest. In `served`, that holds only if
+ * the segment has a higher priority. In `ordered` mode, only order numbers decide. */
+static bool
+ends_rank(const struct queue *q,
+          const struct subqueue *subqueue,
+          const struct backlog_segment *shared,
+          uint64_t now_ms)
 {
-    if (q->keys == NULL)
-        return NULL;
-    const struct tree *eligible = &q->keys->eligible;
-    const struct backlog_segment *shared = backlog_first_shared(q, now_ms);
-    unpark(q->keys, shared);
-    q->keys->is_interrupted = false;
-    if (!keys_index_earlier(q)) {
-        /* Deliver in the order of arrival until the index is complete. */
-        struct message *m = waiting_due(q, NULL, now_ms);
-        if (m == NULL || backlog_precedes(shared, m))
-            return NULL;
-        /* The index may still lack the first messages of the other keys. */
-        q->keys->is_interrupted = has_throttled_key(m) || is_behind_own_key(q, m, now_ms);
-        return q->keys->is_interrupted ? NULL : m;
-    }
-    const struct tree_node *node = tree_first(eligible);
+    const struct message *m = first_of(subqueue);
+    if (m->ready_ms > now_ms)
+        return true;
+    return shared != NULL && !keys_keep_order(q) && backlog_precedes(shared, m) &&
+           (subqueue->sort_key.turn == 0 || shared->stream.priority != m->fields.priority);
+}
+
+/* Returns the first sub-queue of the tree that can be delivered, or NULL. */
+static const struct subqueue *
+search_ready(const struct queue *q,
+             const struct tree *tree,
+             const struct backlog_segment *shared,
+             uint64_t now_ms)
+{
+    const struct tree_node *node = tree_first(tree);
     while (node != NULL) {
         struct subqueue *subqueue = subqueue_of(node);
-        struct message *m = first_of(subqueue);
-        bool is_behind_shared = shared != NULL && backlog_precedes(shared, m);
-        if (m->ready_ms > now_ms || (is_behind_shared && !keys_keep_order(q))) {
-            node = tree_lower(eligible, &subqueue->sort_key.rank, true, compare_with_rank);
+        if (ends_rank(q, subqueue, shared, now_ms)) {
+            node = tree_lower(tree, &subqueue->sort_key.rank, true, compare_with_rank);
             continue;
         }
+        const struct message *m = first_of(subqueue);
+        bool is_behind_shared = backlog_precedes(shared, m);
         enum subqueue_state state = is_behind_shared ? SUBQUEUE_PARKED : SUBQUEUE_PAGED;
         if (!is_behind_shared && !is_behind_key_segment(q, m, now_ms)) {
             const struct backlog_segment *delay = delay_before(q, m);
             if (delay == NULL)
-                return m;
+                return subqueue;
             subqueue->held_by = delay->id;
             state = SUBQUEUE_HELD;
         }
@@ -712,11 +809,60 @@ keys_ready(const struct queue *q, uint64_t now_ms)
     return NULL;
 }
 
+/* Works like search_ready(), which the usual case does not need. */
+static inline const struct subqueue *
+first_ready(const struct queue *q,
+            const struct tree *tree,
+            const struct backlog_segment *shared,
+            uint64_t now_ms)
+{
+    if (tree->count == 0)
+        return NULL;
+    const struct subqueue *first = subqueue_of(tree->first);
+    return q->counts.paged == 0 && first->sort_key.ready_ms <= now_ms
+               ? first
+               : search_ready(q, tree, shared, now_ms);
+}
+
+/* Returns true if a sub-queue from `served` goes before one from `eligible`. */
+static bool
+has_turn(const struct subqueue *served, const struct subqueue *other)
+{
+    if (served->sort_key.rank != other->sort_key.rank)
+        return served->sort_key.rank < other->sort_key.rank;
+    return first_of(served)->key->turn_ms < other->sort_key.ready_ms;
+}
+
+struct message *
+keys_ready(const struct queue *q, uint64_t now_ms)
+{
+    struct keys *keys = q->keys;
+    if (keys == NULL)
+        return NULL;
+    const struct backlog_segment *shared = backlog_first_shared(q, now_ms);
+    unpark(keys, shared);
+    keys->is_interrupted = false;
+    if (!keys_are_indexed(q) && !keys_index_earlier(q)) {
+        /* Deliver in the order of arrival until the index is complete. */
+        struct message *m = waiting_due(q, NULL, now_ms);
+        if (m == NULL || backlog_precedes(shared, m))
+            return NULL;
+        /* The index may still lack the first messages of the other keys. */
+        keys->is_interrupted = has_blocked_key(m) || is_behind_own_key(q, m, now_ms);
+        return keys->is_interrupted ? NULL : m;
+    }
+    const struct subqueue *next = first_ready(q, &keys->eligible, shared, now_ms);
+    const struct subqueue *served = first_ready(q, &keys->served, shared, now_ms);
+    if (served != NULL && (next == NULL || has_turn(served, next)))
+        next = served;
+    return next == NULL ? NULL : first_of(next);
+}
+
 bool
 keys_search_is_interrupted(const struct queue *q)
 {
     return q->keys != NULL && q->keys->is_interrupted &&
-           (q->keys->eligible.count > 0 || !keys_are_indexed(q));
+           (q->keys->eligible.count + q->keys->served.count > 0 || !keys_are_indexed(q));
 }
 
 struct message *
@@ -748,7 +894,7 @@ keys_is_next(const struct message *m, uint64_t now_ms)
 {
     const struct keys *keys = m->queue->keys;
     if (m->key == NULL)
-        return !has_throttled_key(m) && !is_behind_own_key(m->queue, m, now_ms);
+        return !has_blocked_key(m) && !is_behind_own_key(m->queue, m, now_ms);
     const struct subqueue *subqueue = *find_subqueue(keys, m->key, m);
     return subqueue->state != SUBQUEUE_BLOCKED &&
            (keys_allow_overtaking(m->queue) ||
@@ -784,7 +930,88 @@ keys_next_in_flight(const struct message *m)
 bool
 keys_have_capacity(const struct message *m)
 {
-    return has_capacity(m->queue, m->key);
+    const struct message_key_group *key = find_key(m->queue->keys, name_of(m));
+    return key == NULL || has_capacity(m->queue, key);
+}
+
+/* --- Inspection for diagnostics --- */
+
+/* Returns how many more messages the key may have in flight. `key` may be NULL. */
+static uint64_t
+free_slots(const struct keys *keys, const struct message_key_group *key)
+{
+    uint64_t limit = keys->mode == KEY_MODE_ORDERED ? 1 : keys->limit;
+    return key == NULL ? limit : key->is_own ? UINT64_MAX : excess_u64(limit, key->unacked);
+}
+
+static uint64_t
+count_startable_members(const struct queue *q, const struct subqueue *subqueue, uint64_t now_ms)
+{
+    uint64_t most = min_u64(subqueue->members.count, free_slots(q->keys, first_of(subqueue)->key));
+    const struct tree_node *n = tree_first(&subqueue->members);
+    for (uint64_t i = 0; i < min_u64(most, SAMPLE_MEMBERS); i++, n = tree_next(n))
+        if (keys_member_message(n)->ready_ms > now_ms)
+            return i;
+    return most;
+}
+
+static uint64_t
+count_startable_in(const struct queue *q, const struct tree *tree, uint64_t now_ms)
+{
+    uint64_t count = 0, visits = 0;
+    const struct tree_node *node = tree_first(tree);
+    for (; node != NULL && visits < SAMPLE_KEYS; visits++) {
+        const struct subqueue *subqueue = subqueue_of(node);
+        uint64_t more = count_startable_members(q, subqueue, now_ms);
+        count += more;
+        node = more > 0 || tree == &q->keys->parked
+                   ? tree_next(node)
+                   : tree_lower(tree, &subqueue->sort_key.rank, true, compare_with_rank);
+    }
+    *q->work_steps += WORK_VISIT_STEPS * visits;
+    return node == NULL ? count : count * tree->count / visits;
+}
+
+/* The keys in a shared segment are unknown, so all its messages count. */
+static uint64_t
+count_startable_on_disk(const struct queue *q, uint64_t now_ms)
+{
+    uint64_t count = 0, visits = 0;
+    const struct backlog_segment *g =
+        backlog_from_stream(q, &(struct backlog_stream){.kind = BACKLOG_WAITING}, false);
+    for (; g != NULL && g->stream.kind != BACKLOG_DEAD && visits < SAMPLE_KEYS; visits++) {
+        struct slice key = backlog_stream_key(&g->stream);
+        bool is_due = g->stream.kind == BACKLOG_ORDERED || g->front.ready_ms <= now_ms;
+        if (is_due && key.size == 0) {
+            count += g->left.messages;
+        } else if (is_due && !keys_is_blocked(q, key, g->front.order, now_ms)) {
+            const struct tree *members = keys_members(q, key, g->stream.priority);
+            uint64_t slots = free_slots(q->keys, find_key(q->keys, (struct name){false, key}));
+            count +=
+                min_u64(excess_u64(slots, members == NULL ? 0 : members->count), q->counts.paged);
+        }
+        g = key.size == 0 ? backlog_next_in_order(g) : backlog_from_stream(q, &g->stream, true);
+    }
+    *q->work_steps += WORK_VISIT_STEPS * visits;
+    return visits < SAMPLE_KEYS ? count : count * q->streams.count / visits;
+}
+
+uint64_t
+keys_count_startable(const struct queue *q, uint64_t now_ms)
+{
+    const struct keys *keys = q->keys;
+    if (keys == NULL || (!keys_are_limited(q) && keys->throttled == 0))
+        return UINT64_MAX;
+    return count_startable_in(q, &keys->eligible, now_ms) +
+           count_startable_in(q, &keys->served, now_ms) +
+           count_startable_in(q, &keys->parked, now_ms) + count_startable_on_disk(q, now_ms) +
+           excess_u64(q->waiting.count, keys->members);
+}
+
+bool
+keys_have_differed(const struct queue *q)
+{
+    return q->keys != NULL && q->keys->have_differed;
 }
 
 /* --- Inspection for the pager --- */
@@ -844,11 +1071,13 @@ check_message(const struct queue *q, const struct message *m)
 }
 
 /* A message can be older than the index, but keys_index_earlier() must still reach it if it is
- * waiting. It can have a key only after a change from `none` to `auto`. */
+ * waiting. It can have a key only if it has been waiting since a change from `none` to `auto`. */
 static bool
 may_be_missing(const struct keys *keys, const struct message *m)
 {
-    return (m->fields.key_size == 0 ? key_mode_is_fair(keys->mode) : keys->mode == KEY_MODE_AUTO) &&
+    if (m->fields.key_size > 0 && (keys->mode != KEY_MODE_AUTO || m->state != MESSAGE_WAITING))
+        return false;
+    return key_mode_is_fair(keys->mode) &&
            (m->state != MESSAGE_WAITING || uuid_compare(&m->id, &keys->examined) > 0);
 }
 
@@ -863,8 +1092,10 @@ keys_check(const struct queue *q)
                    : "the key index should be empty";
     if (q->keys == NULL || q->keys->mode != q->settings[SETTING_KEY_MODE])
         return "the key index does not match key-mode";
-    if (!tree_check(&q->keys->eligible) || !tree_check(&q->keys->parked) ||
-        !tree_check(&q->keys->held))
+    if (q->keys->limit != limit_of(q))
+        return "the key index does not match key-limit";
+    if (!tree_check(&q->keys->eligible) || !tree_check(&q->keys->served) ||
+        !tree_check(&q->keys->parked) || !tree_check(&q->keys->held))
         return "the tree of eligible sub-queues is corrupt";
     struct tree_node *n = tree_first(&q->messages);
     for (; n != NULL && fault == NULL; n = tree_next(n)) {

@@ -2,16 +2,17 @@
  *
  *   ordered  the first message of a key, if it is waiting. An in-flight
  *            message blocks the later messages of its key.
- *   limit    the longest-waiting message among the keys that have fewer than
- *            key-limit messages in flight
- *   fair     the longest-waiting message of the key with the fewest messages
- *            in flight
+ *   fair     the next message of the key with the fewest messages in flight, if those
+ *            are below key-limit. Among equal keys, the one that has waited longest is
+ *            next. A key's wait begins anew with each delivery, so the keys take turns.
  *
- * A message without a key counts as having a unique key.
+ * Here, `fair` also stands for `limit` and `auto`. A message without a key counts as having a
+ * unique key.
  *
  * The index is derived from the messages and settings, and index_move_message() updates
  * it. It is therefore never persisted, and a rollback or snapshot load rebuilds it
- * automatically. Each update is O(log n). A queue that does not use keys has no index.
+ * automatically. Only the turns depend on the past. Followers track them too, and a node that
+ * loads a snapshot begins a new round. Each update is O(log n). A queue that does not use keys has no index.
  * The mode can change only while the queue is empty, or from `none` to `auto`.
  *
  * In any mode, the leader can block a key that has reached key-delivery-rate.
@@ -19,12 +20,13 @@
  * A `fair` queue gets its index when the first message with a key arrives, so that the mode costs
  * nothing until then. keys_ready() adds the messages that were already waiting, in steps.
  *
- * Only src/queue, the pager and broker/delivery use this header. Other code uses
- * queue/message/waiting.h. */
+ * Code that only needs the next message uses queue/message/waiting.h. */
 #ifndef HF_QUEUE_KEYS_H
 #define HF_QUEUE_KEYS_H
 
 #include "queue/state.h"
+
+struct message_position;
 
 static inline bool
 keys_are_used(const struct queue *q)
@@ -48,19 +50,26 @@ keys_keep_order(const struct queue *q)
     return q->settings[SETTING_KEY_MODE] == KEY_MODE_ORDERED;
 }
 
+/* Returns true if a message in flight can hold back the others of its key. */
+static inline bool
+keys_are_limited(const struct queue *q)
+{
+    return keys_keep_order(q) ||
+           (keys_are_used(q) && setting_effective(q->settings, SETTING_KEY_LIMIT) < LIMIT_MESSAGES);
+}
+
 /* Returns true if a selective consumer may take any message of a key, and not only the first. With
- * a rate for each key, it would have to examine the key's backlog again for each token. */
+ * a limit or a rate for each key, it would have to examine the key's backlog again for each
+ * settlement or token. */
 static inline bool
 keys_allow_overtaking(const struct queue *q)
 {
-    return key_mode_is_fair(q->settings[SETTING_KEY_MODE]) &&
-           q->settings[SETTING_KEY_DELIVERY_RATE] == 0;
+    return keys_are_used(q) && !keys_are_limited(q) && q->settings[SETTING_KEY_DELIVERY_RATE] == 0;
 }
 
-/* Updates the queue's message key index before m changes to the state `to`, which is
- * MESSAGE_NONE if m leaves the queue. m must be in the index. The key index must not
- * be queried until keys_enter() has completed the move. */
-void keys_leave(struct queue *q, struct message *m, enum message_state to);
+/* Updates the queue's message key index before m moves to `to`. m must be in the index. The key
+ * index must not be queried until keys_enter() has completed the move. */
+void keys_leave(struct queue *q, struct message *m, const struct message_position *to);
 
 /* Updates the queue's message key index after m has entered its new state. The queue
  * must use keys. */
@@ -69,8 +78,8 @@ void keys_enter(struct queue *q, struct message *m);
  * messages). */
 void keys_limit_changed(struct queue *q);
 
-/* Updates the index after key-mode has changed. Visits the resident messages only if a change from
- * `none` to `auto` is rolled back. */
+/* Updates the index after key-mode has changed. A change from `none` to `auto` visits the messages
+ * in flight, and its rollback all resident messages. */
 void keys_mode_changed(struct queue *q, enum key_mode old);
 
 /* Returns false while messages that have been waiting since before the index existed are missing
@@ -97,7 +106,7 @@ void keys_free(struct keys *keys);
 /* Returns the next message to deliver at now_ms, or NULL if no message is deliverable. The call may
  * reorganize the index, but that never changes a later result. Also returns NULL if the turn
  * (broker/core/work.h) ends while the search skips keys that wait for delay segments, or if it must
- * complete the index to skip a throttled key. The next call
+ * complete the index to skip a blocked key. The next call
  * continues that search. */
 struct message *keys_ready(const struct queue *q, uint64_t now_ms);
 
@@ -124,9 +133,16 @@ struct message *keys_previous(const struct message *m);
  * must be `ordered`, and m must be in flight. */
 struct message *keys_next_in_flight(const struct message *m);
 
-/* Returns false if the mode is `limit` and the key of m already has key-limit messages
- * in flight. */
+/* Returns false if the key of m already has key-limit messages in flight. */
 bool keys_have_capacity(const struct message *m);
+
+/* Returns an upper bound on the waiting messages that their keys would let consumers take at now_ms,
+ * or UINT64_MAX if keys hold nothing back. With many keys, the result is extrapolated from a
+ * sample. */
+uint64_t keys_count_startable(const struct queue *q, uint64_t now_ms);
+
+/* Returns true if the index has had messages with different keys, now or earlier. */
+bool keys_have_differed(const struct queue *q);
 
 /* Returns true if a resident message that is waiting or in flight has this message key. */
 bool keys_is_resident(const struct queue *q, struct slice key);

@@ -144,8 +144,8 @@ void waiting_report_all(struct waiting_changes *changes);
 struct message *waiting_from(const struct queue *q, uint8_t priority, struct waiting_place place);
 
 /* Returns true if the queue's key-mode allows the waiting message m to be delivered at now_ms, even
- * if m is not first in the queue. If key-mode is `ordered` or `limit`, only the next message of
- * each message key qualifies. */
+ * if m is not first in the queue. Only the next message of each message key qualifies, unless
+ * keys_allow_overtaking(). */
 bool waiting_key_allows(const struct message *m, uint64_t now_ms);
 
 #endif

@@ -46,8 +46,8 @@ const NOTED = [
     /key-delivery-burst has no effect .* key-delivery-rate=/,
     "key-delivery-rate=1/s",
   ],
-  ["key-limit=3", /key-limit has no effect .*: set key-mode=limit/, "key-mode=limit"],
-  ["key-limit=1", /key-limit has no effect .*: set key-mode=limit/, "key-mode=ordered"],
+  ["key-limit=3", /key-limit has no effect .*: set key-mode=auto/, "key-mode=auto"],
+  ["key-limit=1", /key-limit has no effect .*: set key-mode=auto/, "key-mode=ordered"],
   ["exhaust-on=delivery", /exhaust-on has no effect .*: set max-deliveries/, "max-deliveries=3"],
   [
     "on-exhausted=dead max-deliveries=unlimited",

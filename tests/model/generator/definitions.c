@@ -91,9 +91,9 @@ static void
 add_delivery_settings(unsigned percent)
 {
     if (chance(MESSAGE_KEYS, 2 * percent))
-        add("key-mode=%s", one_of("ordered ordered ordered limit fair auto none"));
+        add("key-mode=%s", one_of("ordered ordered ordered limit fair fair auto none"));
     if (chance(MESSAGE_KEYS, percent / 2))
-        add("key-limit=%u", 1 + below(3));
+        add("key-limit=%s", one_of("1 1 2 3 unlimited"));
     if (chance(RATES, percent))
         add("%sdelivery-rate=%u/s", one_of(" key-"), 1u << below(7));
     if (chance(RATES, percent / 2))
@@ -458,7 +458,7 @@ change_subscription(void)
 
 /* --- Policies --- */
 
-#define PUT_KEY(...)     (size += (size_t)snprintf(text + size, DEFINITION_BYTES - size, __VA_ARGS__))
+#define PUT_KEY(...) (size += (size_t)snprintf(text + size, DEFINITION_BYTES - size, __VA_ARGS__))
 #define DEFINITION_BYTES 360
 
 /* Writes some members of a definition, each followed by a comma. Returns their size. */

@@ -39,7 +39,7 @@ static const struct {
     [MAX_CAPACITY] = {"max-subscriber-capacity", NULL, 1, UNLIMITED, false},
     [DISPATCH] = {"dispatch", NULL, 1, AUTO, false},
     [KEY_MODE] = {"key-mode", NULL, 1, OTHER_WORD, false},
-    [KEY_LIMIT] = {"key-limit", NULL, 1, 1, false},
+    [KEY_LIMIT] = {"key-limit", NULL, 1, AUTO, false},
     [MAX_PRIORITY] = {"max-priority", "x-max-priority", 1, UNLIMITED, false},
     [RATE] = {"delivery-rate", NULL, 1, UNLIMITED, false},
     [BURST] = {"delivery-burst", NULL, 1, 0, false},
@@ -131,7 +131,7 @@ parse_value(enum setting id, const char *text)
 {
     static const char *const words[] = {"unlimited", "auto",    "discard", "drop-head",
                                         "delivery",  "ordered", "limit",   "single-active",
-                                        "key",       "quorum"};
+                                        "key",       "quorum",  "fair"};
     uint64_t number = strtoull(text, NULL, 10);
     if (text[0] >= '0' && text[0] <= '9')
         return number == 0 && SETTING_TABLE[id].zero_is_unlimited
@@ -189,6 +189,12 @@ change_settings(struct object *o, const struct line *l)
         o->keeps_rejecting = o->settings[ON_OVERFLOW] != DROP_HEAD;
     o->has_changed_dedup_scope |= line_is(l, "queue set") && line_has(l, "dedup-scope");
     o->operator_ms = 0;
+    if (o->settings[KEY_MODE] == OTHER_WORD && o->settings[KEY_RATE] != UNLIMITED)
+        o->settings[KEY_MODE] = AUTO;
+    /* A limit that only repeats the default of its mode does not outlast that mode. */
+    if (line_has(l, "key-limit") && o->settings[KEY_LIMIT] == 1 &&
+        (o->settings[KEY_MODE] == LIMITED || o->settings[KEY_MODE] == ORDERED))
+        o->settings[KEY_LIMIT] = AUTO;
     o->has_used_keys |= (line_has(l, "key-mode") && strstr(l->text, "key-mode=none") == NULL) ||
                         o->settings[KEY_RATE] != UNLIMITED;
     memset(o->buckets, 0, sizeof o->buckets);
@@ -316,6 +322,8 @@ create_unless_present(struct object *o, const struct line *l)
         require_permission(o, MAY_ADMIN);
     if (l->by == BY_SQS)
         o->settings[RETENTION] = 4 * DAY_MS;
+    if (l->by == BY_SQS && o->settings[KEY_MODE] != ORDERED)
+        o->settings[KEY_MODE] = AUTO;
     o->has_used_keys = l->by == BY_SQS;
     if (line_is(l, "subscription"))
         dedicate(o);

@@ -289,8 +289,8 @@ check_key(struct copy *c)
         REQUIRE(q->settings[KEY_MODE] != ORDERED || !is_earlier || other->unseen > 0, "Faithful",
                 "message %u of %s has overtaken message %u", SERIAL(c), q->name, SERIAL(other));
     }
-    REQUIRE(q->settings[KEY_MODE] != LIMITED || in_flight < q->settings[KEY_LIMIT], "Honest",
-            "message %u of %s exceeds key-limit", SERIAL(c), q->name);
+    REQUIRE(in_flight < key_limit_of(q), "Honest", "message %u of %s exceeds key-limit", SERIAL(c),
+            q->name);
 }
 
 static bool
@@ -332,8 +332,10 @@ see_assignment(struct copy *c, const struct observation *o)
         check_key(c);
     if (!is_renewed) {
         order_check_next(c, true);
+        turn_check(c);
         rate_count_delivery(c->queue, c->content.m->key);
     }
+    turn_take(c);
     c->assignment = ++model.assignments;
     c->lost_session = 0;
     set_state(c, IN_FLIGHT);
@@ -907,6 +909,8 @@ see_departure(struct copy *c, const struct observation *o)
 {
     const struct object *q = c->queue;
     bool is_excused = true;
+    if (o->removal == LEFT_ACKED && c->state == WAITING)
+        turn_take(c);
     if (o->removal == LEFT_ACKED)
         see_ack(c, o);
     else if (o->removal == LEFT_MOVED)

@@ -23,6 +23,7 @@ start_consumer(const struct line *l)
     consumer->queue->has_been_used = true;
     consumer->queue->has_had_selector |= line_has(l, "color");
     consumer->queue->has_used_keys |= l->by == BY_AMQP10; /* It treats keys as message groups. */
+    consumer->queue->has_had_groups |= l->by == BY_AMQP10;
     EACH_COPY (c, consumer->queue) {
         c->resumed_by = line_has(l, "resume") && c->holder == l->client ? l->client : 0;
         c->lost_session = c->resumed_by != 0 ? 0 : c->lost_session;
@@ -163,6 +164,9 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
     } else if (line_is(l, "failover") || line_is(l, "transfer") || line_is(l, "restart") ||
                line_is(l, "migrate")) {
         change_leader();
+        EACH_OBJECT (q) /* A snapshot has no turns. */
+            if (line_is(l, "restart") || line_is(l, "migrate"))
+                memset(q->turns, 0, sizeof q->turns);
         question_see_leader_change();
     } else if (line_is(l, "consume")) {
         start_consumer(l);

@@ -55,7 +55,7 @@ is_key_free(const struct copy *c)
     const struct object *q = c->queue;
     bool is_earlier = true;
     if (c->content.m->key == '\0' ||
-        (q->settings[KEY_MODE] != ORDERED && q->settings[KEY_MODE] != LIMITED &&
+        (q->settings[KEY_MODE] != ORDERED && key_limit_of(q) == UNLIMITED &&
          q->settings[KEY_RATE] == UNLIMITED))
         return true;
     EACH_COPY (other, q) {
@@ -99,7 +99,7 @@ can_take(const struct consumer *consumer, const struct copy *c)
     bool may_be_owned =
         consumer->by == BY_AMQP10 && c->content.m->key != '\0' && consumer_count(c->queue) > 1;
     /* In these modes, a selector sees only the next of the ready messages with one key. */
-    bool sees_only_next = c->content.m->key != '\0' && (c->queue->settings[KEY_MODE] == LIMITED ||
+    bool sees_only_next = c->content.m->key != '\0' && (key_limit_of(c->queue) != UNLIMITED ||
                                                         c->queue->settings[KEY_RATE] != UNLIMITED);
     if (consumer->color[0] != '\0' &&
         (sees_only_next || strcmp(consumer->color, c->content.m->color) != 0))

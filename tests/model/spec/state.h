@@ -68,7 +68,8 @@ enum setting {
 #define SINGLE_ACTIVE WORD(7)
 #define PER_KEY       WORD(8)
 #define QUORUM        WORD(9)
-#define OTHER_WORD    WORD(10)
+#define FAIR          WORD(10)
+#define OTHER_WORD    WORD(11)
 
 enum permission { MAY_PUBLISH = 1, MAY_CONSUME = 2, MAY_MANAGE = 4, MAY_ADMIN = 8 };
 
@@ -277,7 +278,12 @@ struct object {
     struct copy *copies; /* In order of arrival. */
     struct task tasks[TASK_TYPES];
     struct dedup_id dedup_ids[DEDUP_MAX];
-    bool has_changed_dedup_scope, has_used_keys, has_had_selector;
+    bool has_changed_dedup_scope, has_used_keys, has_had_selector, has_had_groups;
+    /* The last delivery of each key, or zero. */
+    struct turn {
+        unsigned number;
+        uint64_t at_ms;
+    } turns[26];
     uint64_t buckets[27]; /* Those of delivery-rate and of each key. See take_token(). */
     unsigned last_serial; /* The last message that a publisher has added during the current line. */
     uint64_t presettled_end_ms; /* The time at which a presettled consumer has last ended, or 0. */
@@ -549,6 +555,12 @@ void order_return(struct copy *c, unsigned holder, bool has_failed);
 void order_check_lost(const struct copy *c);
 /* Fails the run if another message had to be delivered, or else dropped, before this one. */
 void order_check_next(const struct copy *c, bool is_delivery);
+/* Returns the number of messages that one key may have in flight, unless q is ordered. */
+uint64_t key_limit_of(const struct object *q);
+/* Fails the run if the waiting message c is delivered although it is the turn of another key. */
+void turn_check(const struct copy *c);
+/* Puts the key of c behind the others. */
+void turn_take(const struct copy *c);
 /* Fails the run if a delivery of a message with this key, which may be 0, exceeds a rate. */
 void rate_count_delivery(struct object *q, char key);
 /* Returns a bound of the delay after this many failures at a consumer with a default back-off, or at another. */

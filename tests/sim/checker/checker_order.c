@@ -120,7 +120,8 @@ check_key_order(const struct message *m, const struct record_lease *lease, uint6
                           "the one with order %llu",
                           q->name, (unsigned long long)m->order, (unsigned long long)other->order);
     }
-    if (mode == KEY_MODE_LIMIT && count_leased(m) >= q->settings[SETTING_KEY_LIMIT])
+    if (key_mode_is_fair(mode) &&
+        count_leased(m) >= setting_effective(q->settings, SETTING_KEY_LIMIT))
         sim_violation(world, "key-limit: a key of %s exceeds its limit", q->name);
 }
 
@@ -211,7 +212,7 @@ __wrap_message_lease(struct state *s,
         check_order(m, now_ms);
     if (s->undo_log != NULL && mode != KEY_MODE_NONE && m->fields.key_size > 0)
         check_key_order(m, lease, now_ms);
-    if (s->undo_log != NULL && mode == KEY_MODE_FAIR)
+    if (s->undo_log != NULL && key_mode_is_fair(mode))
         check_fair(m, now_ms);
     if (!m->queue->is_dedicated)
         check_retention(m, now_ms);

@@ -375,6 +375,45 @@ START_TEST(a_fair_queue_has_no_index_before_its_first_key)
 }
 END_TEST
 
+/* In the later runs, the windows of the large keys exceed the budget. The small key is then paged out
+ * too, and misses its turns until it is read. */
+START_TEST(keys_take_turns_while_their_backlogs_are_on_disk)
+{
+    const uint32_t size_bytes = _i < 2 ? 0 : 30000, count = _i < 2 ? 2000 : 60;
+    begin(BUDGET, SEGMENT, _i % 2 == 0 ? KEY_MODE_FAIR : KEY_MODE_LIMIT);
+    publish_many((struct publication){10000, .key = "one", .size_bytes = size_bytes}, count);
+    publish_many((struct publication){20000, .key = "two", .size_bytes = size_bytes}, count);
+    run_for(200, 1);
+    ck_assert_uint_gt(demo()->counts.paged, count);
+    fail_over();
+    publish_many((struct publication){.key = "small"}, 5);
+    unsigned served[3] = {0};
+    for (unsigned i = 0; i < 45; i++) {
+        served[consume(1).serials[0] / 10000]++;
+        run_for(20, 1);
+        ck_assert(i < (_i < 2 ? 15 : 30) || served[0] == 5);
+    }
+    ck_assert_uint_ge(min_u64(served[1], served[2]), 18);
+}
+END_TEST
+
+/* The key "new" has the earlier turn, but only its messages are behind the segment. */
+START_TEST(a_key_behind_a_shared_segment_does_not_hide_a_key_with_a_later_turn)
+{
+    begin(0, SEGMENT, KEY_MODE_FAIR);
+    publish_many((struct publication){0, .key = "new"}, 1);
+    publish_many((struct publication){1, .key = "old"}, 2);
+    publish_many((struct publication){3, .key = "paged"}, 1);
+    struct message *paged = CONTAINER_OF(tree_last(&demo()->messages), struct message, in_ids);
+    publish_many((struct publication){4, .key = "new"}, 1);
+    consume_in_order(0, 2);
+    segments_write(&w, demo(), &paged, 1, false);
+    const struct message *next = waiting_ready(demo(), broker_cluster_time_ms(w.b));
+    ck_assert(next != NULL && slice_equal_text(message_key(next), "old"));
+    ck_assert_uint_eq(consume(10).count, 3);
+}
+END_TEST
+
 START_TEST(a_busy_key_does_not_starve_shared_segments)
 {
     begin(BUDGET, SEGMENT, KEY_MODE_FAIR);
@@ -577,6 +616,8 @@ suite_paging_keys(void)
     tcase_set_tags(c, "slow");
     tcase_add_checked_fixture(c, NULL, teardown);
     tcase_add_loop_test(c, a_blocked_or_busy_key_in_front_does_not_delay_a_new_key, 0, 2);
+    tcase_add_loop_test(c, keys_take_turns_while_their_backlogs_are_on_disk, 0, 4);
+    tcase_add_test(c, a_key_behind_a_shared_segment_does_not_hide_a_key_with_a_later_turn);
     tcase_add_test(c, many_keys_do_not_use_up_the_segments_of_the_node);
     tcase_add_test(c, large_unacknowledged_messages_leave_memory_for_other_queues);
     tcase_add_test(c, look_ahead_moves_blocked_keys_from_shared_to_key_segments);

@@ -166,7 +166,7 @@ START_TEST(the_allowed_values_are_described)
     setting_describe(SETTING_KEY_MODE, text);
     ck_assert_str_eq(text, "not one of none, ordered, limit, fair and auto");
     setting_describe(SETTING_KEY_LIMIT, text);
-    ck_assert_str_eq(text, "not an integer from 1 to 1000000");
+    ck_assert_str_eq(text, "not an integer from 1 to 1000000 or 'unlimited'");
 }
 END_TEST
 

@@ -144,12 +144,14 @@ put_settings(struct page *p, const struct queue *q)
     if (set.count == 0)
         return;
     json_object_begin(&p->w, "settings");
-    for (uint32_t i = 0; i < set.count; i++)
-        if (setting_is_unlimited(set.items[i].id, set.items[i].value))
-            json_put_string(&p->w, setting_info(set.items[i].id)->name, SETTING_UNLIMITED);
+    for (uint32_t i = 0; i < set.count; i++) {
+        enum setting_id id = set.items[i].id;
+        uint64_t value = setting_shown(q->settings, id, set.items[i].value);
+        if (setting_is_unlimited(id, value))
+            json_put_string(&p->w, setting_info(id)->name, SETTING_UNLIMITED);
         else
-            command_put_setting(&p->w, command_state(p->command), set.items[i].id,
-                                set.items[i].value);
+            command_put_setting(&p->w, command_state(p->command), id, value);
+    }
     json_object_end(&p->w);
 }
 
@@ -406,8 +408,10 @@ plan_settings(struct item *item, struct queue_plan *plan)
             return item_check_code(item, FAILURE_IS_EXCHANGE);
         if (q != NULL && !check_change(item, q, id, wanted[id]))
             return false;
-        struct value_text from = command_format_setting(item->state, id, old);
-        struct value_text to = command_format_setting(item->state, id, wanted[id]);
+        struct value_text from = command_format_setting(
+            item->state, id, setting_shown(q != NULL ? q->settings : defaults, id, old));
+        struct value_text to =
+            command_format_setting(item->state, id, setting_shown(wanted, id, wanted[id]));
         item_compare(item, "settings", setting_info(id)->name, slice_from_text(from.text),
                      slice_from_text(is_target ? m->text : to.text));
         if (is_target && wanted[id] == TARGET_PLANNED) {

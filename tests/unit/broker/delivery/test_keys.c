@@ -4,6 +4,7 @@
 #include "tests/unit/broker/support/api_helpers.h"
 
 #include "broker/core/internal.h"
+#include "queue/message/keys.h"
 #include "rpc/api_request.h"
 
 #include <string.h>
@@ -163,7 +164,7 @@ START_TEST(limit_caps_the_in_flight_messages_of_a_key)
     send_letters("abcd", "one", 0);
     send_letters("x", "two", 0);
     send_letters("yz", "", 0);
-    ck_assert_str_eq(receive_letters(10), "abxyz");
+    ck_assert_str_eq(receive_letters(10), "axyzb");
     delete_letter('b');
     ck_assert_str_eq(receive_letters(10), "c");
     set_setting(&w, SETTING_WAIT_SECS, 20);
@@ -200,6 +201,107 @@ START_TEST(fair_serves_the_key_with_the_fewest_in_flight)
     ck_assert_str_eq(receive_letters(1), "y");
     world_tick(&w, 5000);
     ck_assert_str_eq(receive_letters(10), "lcd");
+}
+END_TEST
+
+/* Receives and deletes up to `count` messages one at a time, and returns their letters. */
+static const char *
+work_alone(unsigned count)
+{
+    static char letters[17];
+    memset(letters, 0, sizeof letters);
+    for (unsigned i = 0; i < count && (letters[i] = receive_letters(1)[0]) != '\0'; i++)
+        delete_letter(letters[i]);
+    return letters;
+}
+
+START_TEST(keys_take_turns_with_one_worker_and_after_a_failover)
+{
+    set_setting(&w, SETTING_KEY_MODE, (uint64_t)_i);
+    send_letters("abcde", "one", 0);
+    send_letters("klm", "two", 0);
+    ck_assert_str_eq(work_alone(3), "akb");
+    world_tick(&w, 10);
+    send_letters("xy", "three", 0);
+    world_fail_over(&w);
+    world_tick(&w, 10);
+    ck_assert_str_eq(work_alone(16), "lcxmdye");
+}
+END_TEST
+
+START_TEST(a_turn_does_not_pass_a_higher_priority_or_wait_for_a_delay)
+{
+    set_setting(&w, SETTING_KEY_MODE, KEY_MODE_FAIR);
+    send_letters("l", "late", 5);
+    send_letters("xy", "two", 0);
+    priority = 1;
+    send_letters("abc", "one", 0);
+    ck_assert_str_eq(work_alone(16), "abcxy");
+}
+END_TEST
+
+/* The last run begins without a key-mode, so its messages in flight are older than the index. */
+START_TEST(a_limit_can_be_set_and_removed_during_a_backlog)
+{
+    uint64_t batch;
+    ck_assert_int_eq(broker_raise_format_version(w.b, 2, &batch), ST_OK);
+    set_setting(&w, SETTING_KEY_MODE, _i <= KEY_MODE_AUTO ? (uint64_t)_i : KEY_MODE_NONE);
+    send_letters("abcdefg", "one", 0);
+    ck_assert_str_eq(receive_letters(3), "abc");
+    if (_i > KEY_MODE_AUTO)
+        set_setting(&w, SETTING_KEY_MODE, KEY_MODE_AUTO);
+    set_setting(&w, SETTING_KEY_LIMIT, 2);
+    send_letters("xyz", "", 0);
+    ck_assert_str_eq(receive_letters(10), "xyz");
+    delete_letter('a');
+    ck_assert_str_eq(receive_letters(10), "");
+    delete_letter('b');
+    ck_assert_str_eq(receive_letters(10), "d");
+    set_setting(&w, SETTING_KEY_LIMIT, KEY_LIMIT_ONE);
+    delete_letter('c');
+    ck_assert_str_eq(receive_letters(10), "");
+    delete_letter('d');
+    ck_assert_str_eq(receive_letters(10), "e");
+    set_setting(&w, SETTING_KEY_LIMIT, LIMIT_MESSAGES);
+    ck_assert_str_eq(receive_letters(10), "fg");
+}
+END_TEST
+
+START_TEST(only_a_limit_of_one_in_an_unlimited_mode_needs_the_second_format)
+{
+    uint64_t batch;
+    const struct record_settings_set set = {
+        .count = 2,
+        .items = {{SETTING_KEY_MODE, (uint64_t)_i}, {SETTING_KEY_LIMIT, KEY_LIMIT_ONE}}};
+    ck_assert_uint_eq(w.state->format_version, 1);
+    enum status st = broker_set_settings(w.b, slice_from_text("demo"), &set, &batch);
+    ck_assert_int_eq(st, key_mode_is_unlimited((uint64_t)_i) ? ST_VERSION : ST_OK);
+}
+END_TEST
+
+static uint64_t
+startable(void)
+{
+    return keys_count_startable(state_queue_by_name(w.state, slice_from_text("demo")),
+                                broker_cluster_time_ms(w.b));
+}
+
+START_TEST(only_the_free_slots_of_a_key_count_as_startable)
+{
+    set_setting(&w, SETTING_KEY_MODE, KEY_MODE_FAIR);
+    send_letters("abcdef", "one", 0);
+    ck_assert_uint_eq(startable(), UINT64_MAX);
+    set_setting(&w, SETTING_KEY_LIMIT, 2);
+    send_letters("k", "two", 0);
+    send_letters("lm", "two", 5);
+    send_letters("n", "late", 5);
+    send_letters("xyz", "", 0);
+    ck_assert_uint_eq(startable(), 2 + 1 + 3);
+    ck_assert_str_eq(receive_letters(10), "akxyzb");
+    ck_assert_uint_eq(startable(), 0);
+    delete_letter('a');
+    world_tick(&w, 5000);
+    ck_assert_uint_eq(startable(), 1 + 1 + 1);
 }
 END_TEST
 
@@ -258,6 +360,14 @@ suite_keys(void)
     tcase_add_test(tc, ordered_continues_when_the_first_message_is_dead_lettered);
     tcase_add_test(tc, ordered_pushes_one_message_per_key_at_a_time);
     tcase_add_test(tc, limit_caps_the_in_flight_messages_of_a_key);
+    tcase_add_loop_test(tc, keys_take_turns_with_one_worker_and_after_a_failover, KEY_MODE_LIMIT,
+                        KEY_MODE_AUTO + 1);
+    tcase_add_test(tc, a_turn_does_not_pass_a_higher_priority_or_wait_for_a_delay);
+    tcase_add_loop_test(tc, a_limit_can_be_set_and_removed_during_a_backlog, KEY_MODE_FAIR,
+                        KEY_MODE_AUTO + 2);
+    tcase_add_loop_test(tc, only_a_limit_of_one_in_an_unlimited_mode_needs_the_second_format,
+                        KEY_MODE_ORDERED, KEY_MODE_AUTO + 1);
+    tcase_add_test(tc, only_the_free_slots_of_a_key_count_as_startable);
     tcase_add_test(tc, limit_applies_to_extending_an_expired_lease);
     tcase_add_test(tc, fair_serves_the_key_with_the_fewest_in_flight);
     tcase_add_test(tc, priorities_apply_across_keys_but_not_within_an_ordered_key);
