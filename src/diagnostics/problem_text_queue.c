@@ -492,9 +492,11 @@ failing(struct problem_text *s, const struct problem_subject *of)
                      phrase_number(f->failed).text,
                      phrase_duration(sample_age_ms(f->failing_since_ms, of->now_ms)).text);
     put_latest_failure(&s->text, of);
-    if (f->high_share_ms == 0 && f->failed_messages < FAILURES_OUTAGE) {
+    bool are_few = f->high_share_ms == 0 && f->failed_messages < FAILURES_OUTAGE;
+    if (are_few || (f->high_share_ms != 0 ? f->is_share_of_one_key : f->is_series_of_one_key)) {
         bytes_printf(&s->cause, "The failures concern only %s.",
-                     phrase_counted(f->failed_messages, "message").text);
+                     are_few ? phrase_counted(f->failed_messages, "message").text
+                             : "one message key");
         if (f->blocked > 0)
             bytes_printf(&s->cause, " The failures block %s with the same key.",
                          phrase_counted(f->blocked, "other message").text);

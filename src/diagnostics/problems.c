@@ -231,17 +231,18 @@ is_recent(uint64_t then_ms, uint64_t now_ms)
 /* Returns the severity of the failures since the last ack. A quiet queue may have no other messages
  * to acknowledge. Failures are therefore only a warning if they concern one or two messages, or the
  * small remainder of otherwise successful work. They are critical even then if several messages with
- * the same ordered key wait behind the failing ones. */
+ * the same ordered key wait behind the failing ones. One failing key among others is always only a
+ * warning, because it is the trouble of one customer. */
 static enum severity
 series_severity(const struct queue_sample *f, uint64_t now_ms)
 {
     bool is_remainder = f->waiting == 0 && failure_share_percent(f->share) < FAILURES_HIGH_PERCENT;
     if (f->outage_ms != 0 && sample_age_ms(f->outage_ms, now_ms) >= FAILING_MS && !is_remainder)
-        return SEVERITY_CRITICAL;
+        return critical_if(!f->is_series_of_one_key, SEVERITY_WARN);
     if (f->failure_events < FAILURES_OUTAGE || !f->has_failed_message ||
         sample_age_ms(f->failing_since_ms, now_ms) < FAILING_MS)
         return SEVERITY_NONE;
-    return critical_if(f->blocked >= FAILURES_OUTAGE, SEVERITY_WARN);
+    return critical_if(f->blocked >= FAILURES_OUTAGE && !f->is_series_of_one_key, SEVERITY_WARN);
 }
 
 static enum severity
@@ -250,7 +251,7 @@ share_severity(const struct queue_sample *f, uint64_t now_ms)
     if (f->high_share_ms == 0 || sample_age_ms(f->high_share_ms, now_ms) < FAILING_MS)
         return SEVERITY_NONE;
     return critical_if(failure_share_percent(f->share) >= FAILING_CRITICAL_PERCENT &&
-                           f->share.messages == FAILURES_MANY,
+                           f->share.messages == FAILURES_MANY && !f->is_share_of_one_key,
                        SEVERITY_WARN);
 }
 

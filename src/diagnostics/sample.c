@@ -19,6 +19,7 @@
 #include "queue/jobs/schedule.h"
 #include "queue/message/dedup.h"
 #include "queue/message/drops.h"
+#include "queue/message/keys.h"
 #include "queue/message/message_history.h"
 #include "queue/message/waiting.h"
 #include "queue/task.h"
@@ -84,6 +85,9 @@ read_failures(struct queue_sample *f, const struct queue *q, uint64_t now_ms)
     f->failure_cause = failures->cause;
     f->has_failed_message = f->retrying > 0 || failures_have_message(q, failures);
     f->blocked = failures_count_blocked(q, failures);
+    bool spares_others = failures_spare_other_keys(q);
+    f->is_series_of_one_key = spares_others && f->failed > 0 && !failures->has_other_key;
+    f->is_share_of_one_key = spares_others && f->share.failed > 0 && !f->share.has_other_key;
 }
 
 static void
@@ -164,7 +168,6 @@ sample_read_queue(struct queue_sample *f,
                   const struct queue *q,
                   uint64_t now_ms)
 {
-    uint64_t key_mode = q->settings[SETTING_KEY_MODE];
     struct queue_live live;
     broker_queue_live(b, q, &live);
     f->retrying = live.retrying;
@@ -183,7 +186,7 @@ sample_read_queue(struct queue_sample *f,
     f->messages_percent = 100 * q->counts.messages / q->settings[SETTING_MAX_MESSAGES];
     f->memory_percent = 100 * queue_memory_bytes(q) / q->settings[SETTING_MAX_MESSAGES_MEMORY];
     read_foreign_dead_letters(f, s, q);
-    f->has_key_limit = key_mode == KEY_MODE_ORDERED || key_mode == KEY_MODE_LIMIT;
+    f->has_key_limit = keys_are_limited(q);
     f->is_subscription = queue_is_topic_controlled(q);
     f->is_subscription_dlq = queue_of_dlq(s, q) != NULL;
     f->is_delivery_paused = q->is_paused;

@@ -79,8 +79,11 @@ struct queue_sample {
     uint64_t failing_since_ms;
     uint64_t outage_ms;
     uint64_t blocked; /* The result of failures_count_blocked(). */
-    enum delivery_failure failure_cause;
+    enum delivery_failure failure_cause : 8;
     bool has_failed_message; /* True if a message that has failed will be delivered again. */
+    /* True if the series, or the failures of the share, concern only one message key among others. */
+    bool is_series_of_one_key;
+    bool is_share_of_one_key;
 
     bool forwards;       /* True if the queue has a dead-letter exchange. */
     bool is_forwarding;  /* See forward_is_flowing(). */

@@ -81,7 +81,8 @@ failures_share(const struct failures *f)
     return (struct failure_share){
         .failed = f->previous.failed + f->current.failed,
         .acked = f->previous.acked + f->current.acked,
-        .messages = (uint32_t)max_u64(f->previous.messages, f->current.messages),
+        .messages = (uint8_t)max_u64(f->previous.messages, f->current.messages),
+        .has_other_key = f->previous.has_other_key || f->current.has_other_key,
     };
 }
 
@@ -107,7 +108,8 @@ add_to_share(struct failures *f, const struct uuid *failed_id, uint64_t now_ms)
         current->acked++;
     } else {
         current->failed++;
-        current->messages = add_id(f->current_ids, current->messages, FAILURES_MANY, failed_id);
+        current->messages =
+            (uint8_t)add_id(f->current_ids, current->messages, FAILURES_MANY, failed_id);
     }
     struct failure_share share = failures_share(f);
     if (share.failed < FAILURES_MANY || share.messages < FAILURES_OUTAGE ||
@@ -122,6 +124,18 @@ count_given_up(const struct queue *q)
 {
     return q->totals.dead_for[DEAD_NACK] + q->totals.dead_for[DEAD_ATTEMPTS] +
            ledger_removed(q, REMOVED_DISCARDED) + ledger_removed(q, REMOVED_EXHAUSTED);
+}
+
+/* Notes whether the failure of m concerns the same message key as the one before. */
+static void
+compare_key(struct failures *f, const struct message *m, bool is_first)
+{
+    struct slice key = message_key(m);
+    uint64_t hash = map_hash(key.data, key.size);
+    bool differs = !is_first && hash != f->key_hash;
+    f->current.has_other_key |= key.size == 0 || differs;
+    f->has_other_key = key.size == 0 || (f->deliveries > 1 && (differs || f->has_other_key));
+    f->key_hash = hash;
 }
 
 void
@@ -149,6 +163,7 @@ failures_add(const struct message *m, uint8_t kind, uint64_t now_ms)
     f->acks = 0;
     if (is_event)
         add_to_share(f, &m->id, now_ms);
+    compare_key(f, m, f->cause == DELIVERY_NO_FAILURE);
     if (cause != DELIVERY_REJECTED) {
         f->events += is_event;
         f->messages = add_id(f->ids, f->messages, FAILURES_OUTAGE, &m->id);
@@ -254,6 +269,12 @@ failures_count_blocked(const struct queue *q, const struct failures *f)
             blocked = max_u64(blocked, keys_members(q, message_key(m), 0)->count - 1);
     }
     return blocked;
+}
+
+bool
+failures_spare_other_keys(const struct queue *q)
+{
+    return keys_have_differed(q) || q->counts.messages - q->counts.dead < FAILURES_MANY;
 }
 
 bool

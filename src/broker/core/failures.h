@@ -32,7 +32,8 @@ enum delivery_failure {
 struct failure_share {
     uint32_t failed; /* The loss of a consumer counts once. */
     uint32_t acked;
-    uint32_t messages; /* The different messages that have failed, up to FAILURES_MANY. */
+    uint8_t messages;   /* The different messages that have failed, up to FAILURES_MANY. */
+    bool has_other_key; /* True if a failed message had no key, or not that of the one before. */
 };
 
 struct failures {
@@ -58,7 +59,9 @@ struct failures {
      * contains their ids. */
     uint32_t messages;
     struct uuid ids[FAILURES_OUTAGE];
-    /* The next three fields describe the latest failure. */
+    bool has_other_key; /* True unless all these messages have the same key. */
+    /* The next four fields describe the latest failure. */
+    uint64_t key_hash; /* That of the message key. */
     enum delivery_failure cause;
     uint64_t session;  /* The consumer's session number, or 0 for a lease. */
     struct blob *text; /* The consumer's failure reason, or NULL. */
@@ -110,6 +113,10 @@ bool failures_have_message(const struct queue *q, const struct failures *f);
 /* Returns the largest number of resident messages that share an ordered key with one of the
  * messages in f->ids, and that therefore wait for it. */
 uint64_t failures_count_blocked(const struct queue *q, const struct failures *f);
+
+/* Returns true if failures of a single message key would leave the queue's other work unaffected.
+ * That is false if the queue has never had another key, and FAILURES_MANY messages are pending. */
+bool failures_spare_other_keys(const struct queue *q);
 
 /* Returns true if the queue has no record of recent failures. */
 bool failures_queue_is_idle(const struct leader_queue *lq);

@@ -432,6 +432,61 @@ START_TEST(an_outage_lasts_through_the_backoff_and_ends_with_an_ack)
 }
 END_TEST
 
+static struct uuid
+send_with_key(const char *key)
+{
+    struct api_request *request = demo_request(API_SEND, 1, 1);
+    fill_send(&request->send[0], "");
+    blob_put(request->send[0].publish.body);
+    request->send[0].publish.body = world_body("job", key);
+    request->send[0].publish.fields.key_size = (uint8_t)strlen(key);
+    rpc_free(&execute(&w, request)->rpc);
+    const struct queue *q = state_queue_by_name(w.state, slice_from_text("demo"));
+    return CONTAINER_OF(tree_last(&q->messages), struct message, in_ids)->id;
+}
+
+/* Sends `count` jobs with this key, and fails each one that is delivered. */
+static void
+fail_with_key(const char *key, int count)
+{
+    for (int i = 0; i < count; i++) {
+        struct uuid id = send_with_key(key);
+        settle(&id, OUTCOME_RELEASE);
+    }
+}
+
+START_TEST(one_failing_key_is_a_warning_unless_it_is_the_only_one)
+{
+    set_setting(&w, SETTING_KEY_MODE, _i % 2 == 0 ? KEY_MODE_FAIR : KEY_MODE_ORDERED);
+    set_setting(&w, SETTING_RETRY_DELAY_SECS, 600);
+    set_setting(&w, SETTING_RETRY_DELAY_MAX_SECS, 600);
+    subscribe(&w, 5);
+    struct uuid first = send_with_key("dead");
+    for (int i = 0; i < 2; i++) {
+        settle(&first, OUTCOME_RELEASE);
+        pass(601000);
+    }
+    settle(&first, OUTCOME_RELEASE);
+    fail_with_key("dead", 3);
+    expect_failing_for(MINUTE_MS, SEVERITY_WARN);
+    report_problems(new_report(), NULL, NULL);
+    expect(_i % 2 == 0 ? "concern only one message key." : "block 3 other messages");
+    if (_i >= 2) {
+        struct uuid id = send_with_key("healthy");
+        settle(&id, OUTCOME_ACK);
+        for (int i = 0; i < 3; i++) {
+            pass(601000);
+            settle(&first, OUTCOME_RELEASE);
+        }
+    }
+    fail_with_key("dead", 20);
+    pass(15000);
+    expect_failing_for(MINUTE_MS, _i >= 2 ? SEVERITY_WARN : SEVERITY_CRITICAL);
+    fail_with_key("other", 1);
+    expect_failing_for(MINUTE_MS, SEVERITY_CRITICAL);
+}
+END_TEST
+
 /* Runs `count` jobs. The first `tenths` of every ten end with `failure`, and the others succeed. */
 static void
 run_jobs(int count, int tenths, enum outcome failure)
@@ -860,6 +915,7 @@ suite_monitor(void)
     tcase_add_test(tc, rejections_are_reported_for_a_minute_with_their_most_serious_cause);
     tcase_add_loop_test(tc, a_queue_at_its_own_limit_has_one_problem_and_raises_no_alarm, 0, 3);
     tcase_add_test(tc, the_depth_history_has_peaks_and_gaps_and_is_freed_when_unused);
+    tcase_add_loop_test(tc, one_failing_key_is_a_warning_unless_it_is_the_only_one, 0, 4);
     tcase_add_loop_test(tc, an_outage_lasts_through_the_backoff_and_ends_with_an_ack, 0, 2);
     tcase_add_test(tc, ten_rejections_are_critical_but_three_are_not);
     tcase_add_loop_test(tc, the_severity_follows_the_share_of_failures, 4, 20);

@@ -5,6 +5,7 @@
 #include "base/version.h"
 #include "broker/core/work.h"
 #include "diagnostics/policies.h"
+#include "queue/message/keys.h"
 
 #include <stdio.h>
 
@@ -19,11 +20,14 @@ add_queue(const struct view *v, uint64_t *n, const struct queue *q)
 {
     const struct monitored_queue *entry = monitor_find(v->monitor, q);
     struct queue_sample sample = {0};
+    uint64_t now_ms = diagnostics_time_ms(v->command->node);
     work_charge(v->broker, 2 * WORK_DECISION_STEPS + WORK_VISIT_STEPS * q->subscription_count);
-    sample_read_queue(&sample, v->state, v->broker, q, diagnostics_time_ms(v->command->node));
+    sample_read_queue(&sample, v->state, v->broker, q, now_ms);
     n[VIEW_QUEUES]++;
     n[VIEW_CONSUMERS] += sample.consumers;
-    n[VIEW_READY] += sample.waiting + sample.lag;
+    /* An autoscaler must not add workers for messages that wait for their keys. */
+    uint64_t startable = keys_count_startable(q, now_ms);
+    n[VIEW_READY] += startable < sample.waiting ? startable : sample.waiting + sample.lag;
     n[VIEW_UNACKED] += sample.in_flight;
     n[VIEW_PUBLISHED] += q->totals.received;
     n[VIEW_DELIVERED] += q->totals.delivered;
