@@ -8,6 +8,7 @@ from unittest import mock
 from support import WAIT_SECS, Case, ctl, long
 
 import holdfast
+from holdfast._connection import Connection
 from holdfast._session import Session
 
 
@@ -187,6 +188,25 @@ class Asyncio(Case):
                 client.queue("jobs")
 
         asyncio.run(main())
+
+    @long
+    def test_a_burst_of_publishes_to_many_queues_opens_few_connections_at_a_time(self):
+        async def test(client, queue):
+            queues = await asyncio.gather(*(client.declare_queue(f"{queue.name}-{n}") for n in range(100)))
+            opening = []
+            run = Connection.run
+
+            def record(connection, *args):
+                opening.append(1 + sum(not other.successes for other in connections))
+                connections.append(connection)
+                return run(connection, *args)
+
+            connections = []
+            with mock.patch.object(Connection, "run", record):
+                await asyncio.gather(*(each.publish("a") for each in queues))
+            self.assertLess(max(opening), 32 + len(connections) - len(queues) + 1)
+
+        self.run_with_queue(test)
 
     def test_another_event_loop_gets_an_error(self):
         async def test(client, queue):

@@ -6,6 +6,7 @@ import os
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
+from itertools import islice
 from typing import Any, Self, Unpack
 
 from . import _control, _jobs
@@ -19,7 +20,7 @@ from ._message import Message
 from ._options import ClientOptions, Duration, Options, read_options, to_seconds
 from ._outgoing import Body, Outgoing, PublishOptions
 from ._publisher import Publisher
-from ._reconnector import TOPIC_PREFIX, Cluster
+from ._reconnector import MAX_DIALS, TOPIC_PREFIX, Cluster
 from ._signals import hold_signals, is_signal_held, stop_on_signals
 from ._threads import call_on_loop
 
@@ -399,6 +400,8 @@ class AsyncClient:
         if not self._cluster:
             self._cluster = Cluster(self._options)
             self._cluster.on_connection_quota = self._close_idle_connections
+            # In a burst, no publisher is idle yet when the next one is created.
+            self._cluster.on_publisher_login = lambda: self._close_idle_publishers(MAX_IDLE_PUBLISHERS, 2 * MAX_DIALS)
         return self._cluster
 
     def _grace_period(self, given: float | None) -> float:
@@ -416,9 +419,9 @@ class AsyncClient:
         assert self._cluster
         _control.close_idle(self._cluster)
 
-    def _close_idle_publishers(self, limit: int) -> None:
-        """Closes idle publishers, oldest first, until the client has at most that many publishers."""
-        for publisher in list(self._publishers.values()):
+    def _close_idle_publishers(self, limit: int, max_checks: int | None = None) -> None:
+        """Closes idle publishers, oldest first, until the client has at most `limit` publishers."""
+        for publisher in list(islice(self._publishers.values(), max_checks)):
             if len(self._publishers) > limit:
                 publisher.close_if_idle()
 

@@ -7,7 +7,8 @@ The next iteration of the event loop sends the publishes that are pending then. 
 and a single publish waits for nothing.
 
 The time limit of a publish restarts at every reply, so a message that only waits for its turn does not time out. The
-limits use their own clock, which skips the time in which the event loop was blocked and could not read a reply.
+limits use their own clock, which skips the time in which the event loop was blocked and could not read a reply, and
+the time in which the connection waits behind other logins that succeed.
 """
 
 import asyncio
@@ -29,6 +30,7 @@ MAX_IN_FLIGHT = 4096  # the number of publishes per producer for which the serve
 OUTCOME_FORGOTTEN = 219
 CLOCK_TICK_SECS = 0.1
 MAX_TICK_SECS = 0.5  # a longer interval between two ticks counts only this much
+QUEUED_TICK_SECS = 2  # the ticks of thousands of waiting publishers would otherwise slow down the logins
 UNCERTAIN_REASON = "the message may or may not be stored: the server can no longer check a retry"
 
 
@@ -184,7 +186,7 @@ class Publisher:
 
     def _start(self) -> None:
         if not self._reconnector:
-            self._reconnector = Reconnector(self._cluster, self._path, self)
+            self._reconnector = Reconnector(self._cluster, self._path, self, self._cluster.publisher_dials)
             self._reconnector.done.add_done_callback(self._on_stopped)
 
     def login(self) -> Frame:
@@ -200,6 +202,7 @@ class Publisher:
         self._in_flight = 0
         connection.before_write = self._send_batch
         self._send_soon()
+        self._cluster.on_publisher_login()
 
     def lost(self, error: HoldfastError) -> None:
         self._connection = None
@@ -232,11 +235,14 @@ class Publisher:
             self._schedule_tick()
         return _Limit(secs, self._clock)
 
-    def _schedule_tick(self) -> None:
+    def _schedule_tick(self, secs: float = CLOCK_TICK_SECS) -> None:
         now = self._loop.time()
-        self._tick_timer = self._loop.call_later(CLOCK_TICK_SECS, self._tick, now, context=contextvars.Context())
+        self._tick_timer = self._loop.call_later(secs, self._tick, now, context=contextvars.Context())
 
     def _tick(self, scheduled_at: float) -> None:
+        if self._reconnector and self._reconnector.is_behind_others():
+            self._schedule_tick(QUEUED_TICK_SECS)
+            return
         self._clock += min(self._loop.time() - scheduled_at, MAX_TICK_SECS)
         if self._clock >= self._replied_at + self._shortest_limit:
             self._expire()

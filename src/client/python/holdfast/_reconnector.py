@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 CONTROL_PATH = "$control"
 MODE: Frame = {"queuetype": "distribute", "extended": True, "batch": True}  # in the login of a publisher or consumer
 MAX_CONTROL_CONNECTIONS = 8  # without a limit, a burst of calls would exhaust the file descriptors or time out
+MAX_DIALS = 32  # thousands of simultaneous TLS handshakes would each exceed their timeout, and be repeated without end
 IDLE_HEARTBEATS = 15  # a publisher or control connection is closed after this many idle heartbeat intervals
 MIN_BACKOFF_SECS = 0.1
 MAX_BACKOFF_SECS = 3.0
@@ -51,6 +52,14 @@ SERVER_FAILURES = {*range(500, 506), 508, 643, 644, *range(960, 1000)}
 TRANSIENT_CODES = {CANNOT_RESUME, *SERVER_FAILURES, TOO_MANY_CONNECTIONS, Code.QUOTA_CONNECTIONS, Code.CONNECTION}
 
 
+class DialLimit(asyncio.Semaphore):
+    """Gives out turns in order. A turn lasts from the start of a connection until its login has succeeded or failed."""
+
+    def __init__(self) -> None:
+        super().__init__(MAX_DIALS)
+        self.logged_in_at = -math.inf  # the event loop's time of the last successful login
+
+
 class Cluster:
     """The state that all connections of one client in one process share."""
 
@@ -65,6 +74,9 @@ class Cluster:
         self.first_attempt = random.SystemRandom().randrange(2**16)
         self.declared_at: dict[str, float] = {}  # time.monotonic() by queue name, for the recent declarations
         self.on_connection_quota: Callable[[], None] = lambda: None
+        self.on_publisher_login: Callable[[], None] = lambda: None
+        # Consumers have their own limit, so that no session expires behind a burst of publishers.
+        self.publisher_dials, self.consumer_dials = DialLimit(), DialLimit()
         self.control_slots = asyncio.Semaphore(MAX_CONTROL_CONNECTIONS)
         self.control_replied_at = -math.inf  # time.monotonic() of the last reply on any control connection
         self.idle_controls: list[ControlConnection] = []
@@ -107,15 +119,18 @@ class Reconnector:
     The result of the task `done` is the error that stopped the Reconnector, or None after a normal stop.
     """
 
-    def __init__(self, cluster: Cluster, queue: str | None, role: Role) -> None:
+    def __init__(self, cluster: Cluster, queue: str | None, role: Role, dials: DialLimit | None = None) -> None:
         self.last_reason = "no response"
+        self._dials = dials
+        self._is_queued = False  # True while it waits for a turn of _dials
+        self._has_turn = False
         self._cluster = cluster
         self._kind = "topic" if queue and queue.startswith(TOPIC_PREFIX) else "queue"
         self._queue = queue and queue.removeprefix(TOPIC_PREFIX)
         self._role = role
         self._label = "the cluster" if queue is None else repr(self._queue)
         self._loop = asyncio.get_running_loop()
-        self._attempt = cluster.first_attempt
+        self._attempt = 0  # selects the address
         self._connection: Connection | None = None
         self._outage_timer: asyncio.TimerHandle | None = None  # None while the role is logged in
         self._warn_at = self._loop.time() + WARN_AFTER_SECS
@@ -130,6 +145,12 @@ class Reconnector:
         resolve(self._stopped, error)
         if self._connection:
             self._connection.end(HoldfastError(Code.CLOSED, "the client closed the connection"))
+
+    def is_behind_others(self) -> bool:
+        """Returns True if the connection only waits for its turn behind others that succeed."""
+        if not (self._dials and self._is_queued):
+            return False
+        return self._loop.time() < self._dials.logged_in_at + self._cluster.options.heartbeat
 
     async def wait_for(
         self, success: asyncio.Future[Any], action: str, on_cancel: Callable[[], None], spent: float = 0
@@ -152,6 +173,11 @@ class Reconnector:
         while not self._stopped.done():
             if not self._outage_timer:
                 self._outage_timer = self._loop.call_later(options.outage_timeout, self._on_outage_timeout)
+            await self._take_turn()
+            if self._stopped.done():
+                break
+            if not self._connection:
+                self._attempt = self._cluster.first_attempt
             rounds, index = divmod(self._attempt, len(urls))
             began = self._loop.time()
             # A silent address is left early. The next attempt gets more time, in case the network is just slow.
@@ -161,6 +187,7 @@ class Reconnector:
             error = self._explain(
                 await connection.run(self._cluster.tls, options.heartbeat, rounds + index, self._log_in)
             )
+            self._end_turn()
             self.last_reason = error.reason
             if not self._is_transient(error):
                 self.stop(error)
@@ -177,9 +204,24 @@ class Reconnector:
                 self._attempt += 1
             await asyncio.wait([self._stopped], timeout=random.SystemRandom().uniform(backoff / 2, backoff))
             backoff = min(2 * backoff, MAX_BACKOFF_SECS)
+        self._end_turn()
         if self._outage_timer:
             self._outage_timer.cancel()
         return self._stopped.result()
+
+    async def _take_turn(self) -> None:
+        """Waits for a turn, or until the Reconnector is stopped."""
+        if self._dials:
+            turn: asyncio.Future[Any] = self._loop.create_task(self._dials.acquire(), eager_start=True)
+            self._is_queued = not turn.done()
+            if self._is_queued:
+                await asyncio.wait([turn, self._stopped], return_when=asyncio.FIRST_COMPLETED)
+            self._is_queued, self._has_turn = False, not turn.cancel()
+
+    def _end_turn(self) -> None:
+        if self._dials and self._has_turn:
+            self._has_turn = False
+            self._dials.release()
 
     def _is_transient(self, error: HoldfastError) -> bool:
         min_reports = max(MIN_REPORTS, len(self._cluster.urls))
@@ -234,6 +276,9 @@ class Reconnector:
         if self._queue and not reply.get("batch"):
             self._connection.end(HoldfastError(Code.INVALID, f"{self._connection.url} does not support batches"))
             return
+        self._end_turn()
+        if self._dials:
+            self._dials.logged_in_at = self._loop.time()
         self._outage_timer.cancel()
         self._outage_timer = None
         self._missing_reports = 0

@@ -103,7 +103,7 @@ class Session:
         # messages show which earlier settlements took effect.
         self._is_catching_up = False
         self._is_logging_in = False  # if True, the server may already have assigned messages to the session
-        self.reconnector = Reconnector(cluster, queue, self)
+        self.reconnector = Reconnector(cluster, queue, self, cluster.consumer_dials)
 
     def settle(self, delivery: Delivery, settlement: Frame) -> None:
         """Records the settlement for the next flush(), unless the delivery is already settled or withdrawn."""
