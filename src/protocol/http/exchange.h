@@ -104,6 +104,7 @@ struct http_handler {
     /* The maximum size of a request body, or 0 for LIMIT_HTTP_BODY_BYTES. The first
      * handler's value applies to all handlers. */
     size_t max_body_bytes;
+    bool serves_aws; /* If true, the server adds x-amz-retry-after to status 503. */
     /* Create and free the handler's per-thread state, such as hash contexts, cached
      * keys and scratch buffers. Both are NULL if the handler has no such state. */
     void *(*state_new)(void);

@@ -222,6 +222,15 @@ end_with(struct stream *s, unsigned status)
 }
 
 static void
+stop(struct stream *s)
+{
+    struct access_keys *keys;
+    struct http_io io = begin(s, &keys);
+    http_conn_stop(s->state, &io);
+    finish(s, keys, false);
+}
+
+static void
 tick(struct stream *s)
 {
     struct access_keys *keys;
@@ -255,6 +264,8 @@ end(struct stream *s, enum close_reason reason)
 {
     switch (reason) {
     case CLOSE_REASON_STOPPING:
+        stop(s);
+        break;
     case CLOSE_REASON_NO_MEMORY:
         end_with(s, 503);
         break;

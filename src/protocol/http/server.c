@@ -31,6 +31,10 @@
 #define PREAUTH_UNIT_BYTES         1024
 #define NO_HANDLER                 HTTP_HANDLERS
 #define READINESS_PATH             "/readyz"
+/* The values of x-amz-retry-after. An AWS SDK tries a request three times, and by itself waits for
+ * at most 50 ms after the first. That suits a retry at another node, but a shortage lasts longer. */
+#define RETRY_ELSEWHERE_MS         50
+#define RETRY_LATER_MS             3000
 
 enum conn_state {
     CONN_HEADER,
@@ -54,6 +58,9 @@ struct http_conn {
     /* True if the core thread may still have state for this connection. */
     bool needs_close_signal;
     bool is_revoked;
+    /* True if the connection ends for a reason that need not affect a new one to the cluster. */
+    bool may_retry_at_once;
+    bool is_long_poll; /* True if the latest API request may wait for messages. */
     /* The number of the access key whose max-connections counts this connection, or
      * KEY_NONE. It differs from credential.key if the latest request used another key
      * and was rejected. */
@@ -145,6 +152,17 @@ put_large(const struct http_response *r, struct http_io *io)
         output_body_insert(io->out, r->large, r->body.size - r->large_at);
 }
 
+/* Tells an AWS SDK how long to wait after status 503. Without a complete header section, the request
+ * belongs to the last handler, which accepts all others. */
+static void
+put_retry_after(const struct http_conn *c, struct http_response *r)
+{
+    size_t handler = c->handler != NO_HANDLER ? c->handler : c->context->handler_count - 1;
+    if (c->context->handlers[handler]->serves_aws)
+        bytes_printf(&r->headers, "x-amz-retry-after: %d\r\n",
+                     c->may_retry_at_once ? RETRY_ELSEWHERE_MS : RETRY_LATER_MS);
+}
+
 /* Writes the exchange's response to the output. If the handler has delayed its next
  * step, writes only one chunk, because more will follow. Moves the saved_state buffer
  * from the exchange back to the connection. */
@@ -162,6 +180,8 @@ finish(struct http_conn *c, struct http_exchange *x, struct http_io *io)
     style.is_streamed = c->is_open || x->is_chunked || !is_last;
     if (style.is_streamed && style.is_http_1_0)
         style.keeps_alive = c->framing.keeps_alive = false;
+    if (x->response.status == 503)
+        put_retry_after(c, &x->response);
     if (!c->is_open)
         http_response_write(&x->response, &style, io->out);
     if (x->response.large.blob != NULL)
@@ -327,6 +347,8 @@ send_api_request(struct http_conn *c,
     bytes_fini(&x->response.body);
     c->saved_state = x->saved_state;
     if (status == 0) {
+        c->is_long_poll = api_request->operation == API_RECEIVE &&
+                          (!api_request->has_wait || api_request->wait_secs > 0);
         send_to_core(c, &api_request->rpc, large_bytes, io);
         return;
     }
@@ -409,6 +431,7 @@ dispatch(struct http_conn *c, const struct http_request *request, struct http_io
          * Send 503, because clients retry after that status but not after an error for
          * an unknown key. */
         bytes_fini(&x.saved_state);
+        c->may_retry_at_once = true;
         refuse(c, request, 503, io);
         return;
     }
@@ -642,6 +665,25 @@ http_conn_end(struct http_conn *c, unsigned status, struct http_io *io)
     set_state(c, CONN_OVER, io);
 }
 
+/* An SDK counts an error against its few attempts, which the restarts of three nodes can use up during
+ * one long poll. After an empty reply, the application simply polls again. */
+void
+http_conn_stop(struct http_conn *c, struct http_io *io)
+{
+    struct api_request *empty =
+        c->state == CONN_WAITING && c->is_long_poll
+            ? api_request_new(API_RECEIVE, c->closed.rpc.conn, slice_of(NULL, 0), 1)
+            : NULL;
+    c->may_retry_at_once = true;
+    if (empty == NULL) {
+        http_conn_end(c, 503, io);
+        return;
+    }
+    c->needs_close_signal = true; /* The core thread still has the real request. */
+    c->framing.keeps_alive = false;
+    http_conn_deliver(c, &empty->rpc, io);
+}
+
 /* Ends a connection whose credential was revoked. If a streamed response is in
  * progress, its handler runs once more, finds the key invalid and completes the
  * response. A partly received request may use another credential, so it gets status
@@ -653,6 +695,7 @@ end_revoked(struct http_conn *c, struct http_io *io)
         struct http_exchange x = exchange_of(c, NULL, io);
         step_handler(c, &x, c->delayed, io);
     }
+    c->may_retry_at_once = true;
     http_conn_end(c, 503, io);
 }
 
@@ -676,6 +719,7 @@ http_conn_deliver(struct http_conn *c, struct rpc_msg *rpc, struct http_io *io)
         reply_now(c, &x, io);
     } else if (rpc->kind == RPC_CLOSE) {
         c->is_revoked = c->is_revoked || rpc->end_reason == END_REVOKED;
+        c->may_retry_at_once = true;
         http_conn_end(c, rpc->end_reason == END_REVOKED ? 403 : 503, io);
     }
     rpc_free(rpc);

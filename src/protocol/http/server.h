@@ -82,6 +82,9 @@ bool http_conn_stop_reuse(struct http_conn *c);
 /* Ends the connection. A request that is partly received or waiting gets an error
  * response with the given status. */
 void http_conn_end(struct http_conn *c, unsigned status, struct http_io *io);
+/* Ends the connection because the node stops. A long poll gets the response to a receive without
+ * messages, and any other request gets status 503. */
+void http_conn_stop(struct http_conn *c, struct http_io *io);
 
 /* Returns the connection's current memory use. */
 struct http_memory http_conn_memory(const struct http_conn *c);

@@ -448,6 +448,7 @@ thread_context_new(void)
 }
 
 const struct http_handler http_handler_sqs = {
+    .serves_aws = true,
     .state_new = thread_context_new,
     .state_free = thread_context_free,
     .is_for = is_for,

@@ -132,7 +132,26 @@ START_TEST(leader_loss_is_reported_in_the_client_protocol)
     close->conn = 42;
     http_conn_deliver(r.conn, close, &r.io);
     assert_has(text_of(&r.out), "HTTP/1.1 503 ");
+    assert_has(text_of(&r.out), "\r\nx-amz-retry-after: 50\r\n");
     assert_has(text_of(&r.out), "<Type>Receiver</Type><Code>ServiceUnavailable</Code>");
+    rig_fini(&r);
+}
+END_TEST
+
+START_TEST(a_shortage_makes_the_sdk_wait)
+{
+    struct rig r;
+    rig_init(&r);
+    r.core.refuses = FAILURE_NO_MEMORY;
+    struct bytes request = rig_sign(&r, "/", "content-type: application/x-www-form-urlencoded\r\n",
+                                    slice_from_text("Action=PurgeQueue&QueueUrl=jobs"));
+    assert_has(rig_send(&r, slice_of(request.data, request.size)), "x-amz-retry-after: 3000\r\n");
+    r.core.refuses = FAILURE_NO_QUEUE;
+    ck_assert_ptr_null(strstr(rig_send(&r, slice_of(request.data, request.size)), "retry-after"));
+    ck_assert_str_eq(rig_send(&r, slice_from_text("POST / HTTP/1.1\r\nHo")), "");
+    http_conn_end(r.conn, 503, &r.io);
+    assert_has(text_of(&r.out), "x-amz-retry-after: 3000\r\n");
+    bytes_fini(&request);
     rig_fini(&r);
 }
 END_TEST
@@ -174,6 +193,7 @@ suite_requests(void)
                                   excess_attributes_entries_and_parameters_are_refused,
                                   core_errors_map_to_sqs_exceptions,
                                   leader_loss_is_reported_in_the_client_protocol,
+                                  a_shortage_makes_the_sdk_wait,
                                   allocation_failure_has_no_effect};
     return suite_of("requests", tests, COUNT_OF(tests));
 }
