@@ -9,7 +9,9 @@
 
 #include <assert.h>
 #include <curl/curl.h>
+#include <fnmatch.h>
 #include <inttypes.h>
+#include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,12 +20,15 @@
 
 #define TIMEOUT_SECS  30L
 #define SUBJECT_BYTES 200
-#define LINE_COLUMNS  76 /* The limit of quoted-printable text (RFC 2045). */
+#define LINE_COLUMNS  76  /* The limit of quoted-printable text (RFC 2045). */
+#define SHOWN_BYTES   300 /* The part of a webhook's reply that an error shows. */
+#define SECRET_BYTES  10  /* A part of a webhook's URL with this length may be a secret. */
 
 struct transfer {
     CURL *curl;
     struct slice unsent;
     char rejection[256]; /* The mail server's last negative reply, or empty. */
+    struct bytes reply;  /* The start of the body of a webhook's reply. */
     char details[CURL_ERROR_SIZE];
 };
 
@@ -39,7 +44,31 @@ struct transfer {
 struct url_facts {
     bool is_valid;
     bool is_loopback;
+    enum outgoing_service service;
 };
+
+static enum outgoing_service
+service_of_host(const char *host)
+{
+    static const struct {
+        const char *pattern;
+        enum outgoing_service service;
+    } hosts[] = {
+        {"*.api.powerplatform.com", SERVICE_TEAMS},
+        {"*.powerplatform.microsoft.us", SERVICE_TEAMS},
+        {"*.logic.azure.com", SERVICE_TEAMS},
+        {"*.logic.azure.us", SERVICE_TEAMS},
+        {"chat.googleapis.com", SERVICE_GOOGLE_CHAT},
+        {"discord.com", SERVICE_DISCORD},
+        {"*.discord.com", SERVICE_DISCORD},
+        {"discordapp.com", SERVICE_DISCORD},
+        {"*.discordapp.com", SERVICE_DISCORD},
+    };
+    for (size_t i = 0; i < sizeof hosts / sizeof hosts[0]; i++)
+        if (fnmatch(hosts[i].pattern, host, FNM_CASEFOLD) == 0)
+            return hosts[i].service;
+    return SERVICE_OTHER;
+}
 
 static struct url_facts
 examine_url(const char *url)
@@ -49,10 +78,19 @@ examine_url(const char *url)
     struct url_facts facts = {.is_valid = false};
     if (curl_url_set(parsed, CURLUPART_URL, url, 0) == CURLUE_OK &&
         curl_url_get(parsed, CURLUPART_HOST, &host, 0) == CURLUE_OK)
-        facts = (struct url_facts){true, https_is_loopback(host) || strcmp(host, "[::1]") == 0};
+        facts = (struct url_facts){true, https_is_loopback(host) || strcmp(host, "[::1]") == 0,
+                                   service_of_host(host)};
     curl_free(host);
     curl_url_cleanup(parsed);
     return facts;
+}
+
+/* Returns what follows the host and the port of a valid URL. */
+static const char *
+path_of(const char *url)
+{
+    const char *authority = strstr(url, "://") + strlen("://");
+    return authority + strcspn(authority, "/?#");
 }
 
 static bool
@@ -75,6 +113,16 @@ outgoing_is_webhook_url(const char *url)
     return has_scheme(url, "http") && examine_url(url).is_valid;
 }
 
+enum outgoing_service
+outgoing_service_of(const char *url)
+{
+    const enum outgoing_service service = examine_url(url).service;
+    const char *path = path_of(url);
+    const bool is_as_slack =
+        fnmatch("*/slack", path, 0) == 0 || fnmatch("*/slack[/?]*", path, 0) == 0;
+    return service == SERVICE_DISCORD && is_as_slack ? SERVICE_DISCORD_AS_SLACK : service;
+}
+
 bool
 outgoing_is_address(struct slice s)
 {
@@ -91,9 +139,10 @@ outgoing_is_address(struct slice s)
 /* --- Transfers --- */
 
 static size_t
-discard_cb(char *data, size_t size, size_t count, void *context)
+body_cb(char *data, size_t size, size_t count, void *context)
 {
-    (void)data, (void)context;
+    struct transfer *t = context;
+    bytes_put(&t->reply, data, min_u64(size * count, SHOWN_BYTES + SECRET_BYTES - t->reply.size));
     return size * count;
 }
 
@@ -111,9 +160,17 @@ transfer_init(struct transfer *t, const struct outgoing *to)
         SET(t, CURLOPT_CAPATH, to->ca != NULL ? NULL : getenv("SSL_CERT_DIR"));
     SET(t, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
     SET(t, CURLOPT_TIMEOUT, TIMEOUT_SECS);
-    SET(t, CURLOPT_WRITEFUNCTION, discard_cb);
+    SET(t, CURLOPT_WRITEFUNCTION, body_cb);
+    SET(t, CURLOPT_WRITEDATA, (void *)t);
     SET(t, CURLOPT_ERRORBUFFER, t->details);
     SET(t, CURLOPT_NOSIGNAL, 1L);
+}
+
+static void
+transfer_fini(struct transfer *t)
+{
+    curl_easy_cleanup(t->curl);
+    bytes_fini(&t->reply);
 }
 
 /* Explains a failure that mail and webhooks share. libcurl's details can quote a URL, so they are
@@ -142,7 +199,23 @@ explain(const struct transfer *t, CURLcode result, struct bytes *error)
         bytes_put_text(error, curl_easy_strerror(result));
 }
 
-bool
+/* Appends the start of a reply. Asterisks replace whatever repeats a part of the URL's path or query. */
+static void
+put_reply(struct bytes *error, struct slice reply, const char *url)
+{
+    const struct slice secret = slice_from_text(path_of(url));
+    const size_t width = clamp_u64(secret.size, 2, SECRET_BYTES);
+    struct bytes shown = {0};
+    bytes_put_slice(&shown, reply);
+    for (size_t at = 0; at + width <= reply.size; at++)
+        if (slice_contains(secret, slice_of(reply.data + at, width)))
+            memset(shown.data + at, '*', width);
+    bytes_put_text(error, ". Its reply begins with: ");
+    printable_put_inline(error, slice_of(shown.data, min_u64(shown.size, SHOWN_BYTES)));
+    bytes_fini(&shown);
+}
+
+enum outgoing_result
 outgoing_post(const struct outgoing *to, struct slice json, struct bytes *error)
 {
     struct transfer t;
@@ -160,9 +233,14 @@ outgoing_post(const struct outgoing *to, struct slice json, struct bytes *error)
     else if (status / 100 != 2)
         bytes_printf(error, "the server replied with HTTP status %ld%s", status,
                      status < 500 && status != 429 ? ": check HOLDFAST_WEBHOOK_URL" : "");
-    curl_easy_cleanup(t.curl);
+    if (status / 100 != 2 && t.reply.size > 0)
+        put_reply(error, slice_of(t.reply.data, t.reply.size), to->url);
+    transfer_fini(&t);
     curl_slist_free_all(headers);
-    return status / 100 == 2;
+    if (status / 100 == 2)
+        return OUTGOING_SENT;
+    return status / 100 == 4 && status != 408 && status != 429 ? OUTGOING_REFUSED
+                                                               : OUTGOING_REJECTED;
 }
 
 /* --- Mail --- */
@@ -246,12 +324,16 @@ reply_cb(char *line, size_t size, size_t count, void *context)
 static void
 explain_mail(const struct transfer *t, CURLcode result, struct bytes *error)
 {
-    /* The text of a reply to the login could repeat the password. */
-    if (result == CURLE_LOGIN_DENIED) {
+    if (result == CURLE_LOGIN_DENIED && t->rejection[0] == '\0') {
+        bytes_put_text(error,
+                       "the server offers no login with PLAIN or LOGIN: enable one of them, or "
+                       "use another server");
+    } else if (result == CURLE_LOGIN_DENIED) {
+        /* The text of a reply to the login could repeat the password. */
         bytes_printf(error,
                      "the server did not accept the login (%.3s): check HOLDFAST_SMTP_USER and "
                      "HOLDFAST_SMTP_PASSWORD",
-                     t->rejection[0] != '\0' ? t->rejection : "---");
+                     t->rejection);
     } else if (result == CURLE_USE_SSL_FAILED) {
         bytes_put_text(error, "the server does not offer STARTTLS, which is required: use its "
                               "submission port, usually 587, or smtps:// with port 465");
@@ -265,6 +347,31 @@ explain_mail(const struct transfer *t, CURLcode result, struct bytes *error)
     }
 }
 
+/* libcurl sends the URL's path in EHLO, and without one only the first label of the machine's name.
+ * Adds the full name, as `hostname --fqdn` finds it, to a URL without a path. */
+static void
+name_this_machine(struct transfer *t, const char *url)
+{
+    const struct addrinfo hints = {.ai_flags = AI_CANONNAME};
+    const char *path = path_of(url);
+    struct addrinfo *found = NULL;
+    struct bytes named = {0};
+    char host[256] = "";
+    if (strlen(path) > 1 || gethostname(host, sizeof host - 1) != 0)
+        return;
+    if (strchr(host, '.') == NULL && getaddrinfo(host, NULL, &hints, &found) == 0) {
+        if (found->ai_canonname != NULL && strchr(found->ai_canonname, '.') != NULL)
+            (void)snprintf(host, sizeof host, "%s", found->ai_canonname);
+        freeaddrinfo(found);
+    }
+    char *escaped = curl_easy_escape(t->curl, host, 0);
+    assert(escaped != NULL);
+    bytes_printf(&named, "%.*s/%s%c", (int)(path - url), url, escaped, 0);
+    SET(t, CURLOPT_URL, (const char *)named.data);
+    curl_free(escaped);
+    bytes_fini(&named);
+}
+
 enum outgoing_result
 outgoing_mail(const struct outgoing *to,
               const char *recipient,
@@ -276,11 +383,14 @@ outgoing_mail(const struct outgoing *to,
     struct bytes mail = {0};
     struct curl_slist *recipients = curl_slist_append(NULL, recipient);
     transfer_init(&t, to);
+    name_this_machine(&t, to->url);
     put_mail(&mail, to, recipient, subject, body);
     t.unsent = slice_of(mail.data, mail.size);
     bool is_plain = to->user == NULL && examine_url(to->url).is_loopback;
     if (!is_plain)
         SET(&t, CURLOPT_USE_SSL, (long)CURLUSESSL_ALL);
+    /* libcurl would try only the strongest mechanism on offer, such as GSSAPI, which needs a ticket. */
+    SET(&t, CURLOPT_LOGIN_OPTIONS, "AUTH=PLAIN;AUTH=LOGIN");
     SET(&t, CURLOPT_USERNAME, to->user);
     SET(&t, CURLOPT_PASSWORD, to->password);
     SET(&t, CURLOPT_MAIL_FROM, to->from);
@@ -301,11 +411,13 @@ outgoing_mail(const struct outgoing *to,
     }
     if (result != CURLE_OK)
         explain_mail(&t, result, error);
-    curl_easy_cleanup(t.curl);
+    transfer_fini(&t);
     curl_slist_free_all(recipients);
     bytes_fini(&mail);
     if (result == CURLE_OK)
         return OUTGOING_SENT;
+    if (t.rejection[0] == '5' && t.unsent.size == 0)
+        return OUTGOING_REFUSED;
     return t.rejection[0] != '\0' && result != CURLE_LOGIN_DENIED ? OUTGOING_REJECTED
                                                                   : OUTGOING_FAILED;
 }

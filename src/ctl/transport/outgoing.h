@@ -20,17 +20,29 @@ struct outgoing {
 /* The longest mail address, with its terminator. */
 #define OUTGOING_ADDRESS_BYTES 255
 
-/* Returns true if url is smtp://HOST[:PORT] or smtps://HOST[:PORT], without a login. */
+/* The receivers of a webhook that need a body of their own. */
+enum outgoing_service {
+    SERVICE_OTHER, /* Includes Slack and Mattermost. */
+    SERVICE_TEAMS,
+    SERVICE_GOOGLE_CHAT,
+    SERVICE_DISCORD,
+    SERVICE_DISCORD_AS_SLACK, /* Discord's URL with the suffix /slack. */
+};
+
+/* Returns true if url is smtp://HOST[:PORT][/NAME] or the same with smtps, without a login. */
 bool outgoing_is_smtp_url(const char *url);
 /* Returns true if url is an http or https URL. */
 bool outgoing_is_webhook_url(const char *url);
+/* Returns the service to which the URL of a webhook belongs. */
+enum outgoing_service outgoing_service_of(const char *url);
 /* Returns true for a plain mail address such as ops@example.net. */
 bool outgoing_is_address(struct slice s);
 
 enum outgoing_result {
     OUTGOING_SENT,
-    OUTGOING_REJECTED, /* The server has rejected this mail, but may accept one to another address. */
-    OUTGOING_FAILED,   /* The connection or the login has failed. */
+    OUTGOING_REFUSED,  /* The server will not accept this message, but may accept another text. */
+    OUTGOING_REJECTED, /* Another failure, which need not affect the other destinations. */
+    OUTGOING_FAILED,   /* The connection to the mail server or its login has failed. */
 };
 
 /* Sends a plain-text mail to one address. subject and body are UTF-8. Unless the server has accepted
@@ -40,8 +52,9 @@ enum outgoing_result outgoing_mail(const struct outgoing *to,
                                    struct slice subject,
                                    struct slice body,
                                    struct bytes *error) MUST_USE;
-/* Posts a JSON document, and returns true if the status is 2xx. Otherwise appends the cause to
+/* Posts a JSON document. Unless the status is 2xx, appends the cause and the start of the reply to
  * `error`. Redirects are not followed. */
-bool outgoing_post(const struct outgoing *to, struct slice json, struct bytes *error) MUST_USE;
+enum outgoing_result
+outgoing_post(const struct outgoing *to, struct slice json, struct bytes *error) MUST_USE;
 
 #endif

@@ -1,6 +1,7 @@
-// Tests holdfastctl notify against aiosmtpd and an HTTP receiver. tests/unit/ctl/test_notices.c tests its timing.
+// Tests holdfastctl notify against aiosmtpd, an HTTP receiver and mocks of the chat services.
+// tests/unit/ctl/test_notices.c tests its timing.
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
@@ -10,6 +11,7 @@ import { after, afterEach, before, describe, test } from "node:test";
 import { closeAll, connect, get, openChannel, publish } from "../amqp091/support.mjs";
 import { environment, EXIT, home, program } from "../lib/ctl.mjs";
 import { Cluster, PYTHON, printed, root, until } from "../lib/harness.mjs";
+import { CHAT_URLS, startChatServices } from "./chat_services.mjs";
 
 const PASSWORD = "pass #word 'x'";
 const HOOK = "/hooks/secret-path";
@@ -71,8 +73,9 @@ async function webhook() {
   const hook = { ...inbox(), status: 200 };
   const server = createServer(async (request, response) => {
     const body = Buffer.concat(await request.toArray());
-    if (hook.status === 200 && request.url === HOOK) hook.all.push(JSON.parse(body));
-    response.writeHead(hook.status).end(request.url);
+    const status = body.includes("spam") ? 400 : hook.status;
+    if (status === 200 && request.url === HOOK) hook.all.push(JSON.parse(body));
+    response.writeHead(status).end(`Reply to\n${request.url} ${"x".repeat(5000)}`);
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   cleanups.push(() => server.close());
@@ -80,13 +83,22 @@ async function webhook() {
   return hook;
 }
 
-function run(args, env) {
+/** Starts the mocks of the chat services. envFor() sends to one URL, and the inbox has the texts that users would see. */
+async function chatServices() {
+  const box = inbox();
+  const { env, close } = await startChatServices(mkdtempSync(join(home, "chat-")), (post) => box.all.push(post));
+  cleanups.push(close);
+  return { ...box, envFor: (url) => ({ ...env, HOLDFAST_WEBHOOK_URL: url }) };
+}
+
+function run(args, env, prefix = []) {
   const access = {
     HOLDFAST_ADMIN_URL: cluster.info.nodes.map(({ admin }) => admin).join(),
     HOLDFAST_CA: cluster.info.ca,
     HOLDFAST_ACCESS_KEY: key,
   };
-  return start(program, ["notify", ...args], { env: environment({ ...access, ...env }) });
+  const [command, ...words] = [...prefix, program, "notify", ...args];
+  return start(command, words, { env: environment({ ...access, ...env }) });
 }
 
 /** Starts the command, and waits for its first poll. Its restart() starts it again with the same directory. */
@@ -117,7 +129,7 @@ describe("one node", () => {
   withCluster({ nodes: 1 });
 
   test("--test sends a mail with STARTTLS, with TLS, and to a local server without a login", async () => {
-    for (const mode of ["starttls", "tls", "plain", "relay"]) {
+    for (const mode of ["starttls", "tls", "plain", "relay", "exchange"]) {
       const mail = await mailServer(mode);
       const login = ["plain", "relay"].includes(mode) && { HOLDFAST_SMTP_USER: "", HOLDFAST_SMTP_PASSWORD: "" };
       const lines = Object.entries({ ...mail.env, ...login }).map(([name, value]) => `${name} = "${value}"\r\n`);
@@ -149,7 +161,8 @@ describe("one node", () => {
         EXIT.usage,
         /too many addresses/,
       ],
-      [hook.env, EXIT.failed, /HTTP status 404/],
+      [(await mailServer("cram")).env, EXIT.failed, /offers no login with PLAIN or LOGIN/],
+      [hook.env, EXIT.failed, /HTTP status 404.*begins with: Reply to\S+\* x{200,300}$/m],
       [{ HOLDFAST_WEBHOOK_URL: cluster.info.nodes[0].admin + HOOK }, EXIT.failed, /certificate is not valid/],
       [{ ...hook.env, HOLDFAST_ACCESS_KEY: createKey("blind", "*:publish") }, EXIT.denied, /permission monitor/],
       [hook.env, EXIT.usage, /take a list of critical/, "--send", "deadletters"],
@@ -167,6 +180,58 @@ describe("one node", () => {
     const child = run(["--test"], { ...mail.env, HOLDFAST_MAIL_TO: "gone@example.net,ann@example.net" });
     assert.equal(await child.status, EXIT.failed, child.log);
     assert.deepEqual((await mail.take(/test message/)).recipients, ["ann@example.net"]);
+  });
+
+  const ISOLATE = ["--map-root-user", "--uts", "--mount"];
+  const skip = spawnSync("unshare", [...ISOLATE, "true"]).status !== 0 && "no namespaces";
+  test("EHLO has the full name of the machine, unless the URL has another", { skip }, async () => {
+    const mail = await mailServer();
+    writeFileSync(path("hosts"), "127.0.0.1 localhost\n127.0.1.1 watch.example.net watch\n127.0.1.2 short\n");
+    const script = 'echo "$0" >/proc/sys/kernel/hostname && mount --bind "$1" /etc/hosts && shift && exec "$@"';
+    for (const [host, suffix, expected] of [
+      ["watch", "", "watch.example.net"],
+      ["watch.example.org", "/", "watch.example.org"],
+      ["short", "", "short"],
+      ["watch", "/other.example.net", "other.example.net"],
+    ]) {
+      const env = { ...mail.env, HOLDFAST_SMTP_URL: mail.env.HOLDFAST_SMTP_URL + suffix };
+      const child = run(["--test"], env, ["unshare", ...ISOLATE, "sh", "-c", script, host, path("hosts")]);
+      assert.equal(await child.status, 0, child.log);
+      assert.equal((await mail.take(/Messages reach you/)).client, expected);
+    }
+  });
+
+  test("--test reaches each chat service at the URL that it gives its user", async () => {
+    const chat = await chatServices();
+    for (const url of CHAT_URLS) {
+      const child = run(["--test"], chat.envFor(url));
+      assert.equal(await child.status, 0, `${url}: ${child.log}`);
+      const texts = chat.all.splice(0).map(({ text }) => text);
+      assert.match(texts.join(), /Holdfast shop\nCluster: test message[^]*https:\/\/localhost/, url);
+    }
+  });
+
+  test("a refused message is replaced, and does not block the later ones", async () => {
+    const [mail, hook] = [await mailServer(), await webhook()];
+    const child = await watch({ ...mail.env, ...hook.env });
+    deadLetter("spam");
+    await mail.take(/a message was refused/);
+    assert.equal((await hook.take(/a message was refused/)).events[0].action, "notify.refused");
+    await until(() => /554 Looks like junk/.test(child.log) && /HTTP status 400/.test(child.log));
+    deadLetter("clean");
+    for (const { take } of [mail, hook]) assert.deepEqual((await take(/Queue clean/)).earlier, []);
+  });
+
+  test("a webhook that refuses every text gets its message when it works again", async () => {
+    const hook = await webhook();
+    hook.status = 404;
+    const child = await watch(hook.env);
+    deadLetter("kept");
+    await until(() => child.log.split("HTTP status 404").length > 4, WAIT_MS);
+    await child.stop();
+    hook.status = 200;
+    await child.restart();
+    assert.deepEqual((await hook.take(/Queue kept/)).earlier, []);
   });
 
   test("a dead letter and a finished replay reach both destinations", async () => {
@@ -328,6 +393,25 @@ describe("one node", () => {
     assert.match(headers.Subject, /Queue many-0-0: 1 new dead letter \(and 999 more\)$/);
     assert.ok(text.length < 2000 && earlier.length === 0, text);
     assert.equal((await hook.take(/999 more of this kind/)).event_count, 1000);
+  });
+
+  test("a long message fits the limits of each chat service", async () => {
+    const chat = await chatServices();
+    const first = await watch(chat.envFor(CHAT_URLS[0]));
+    await first.stop();
+    const queues = Array.from({ length: 24 }, (_, i) => `long_${i}_`.padEnd(110, "x"));
+    for (const queue of queues) deadLetter(queue);
+    const socket = cluster.info.nodes[0].socket;
+    await until(() => printed("notifications", "--socket", socket).split("dlq.grown name=long_").length === 25);
+    const position = readFileSync(join(first.dir, "webhook.json"));
+    for (const url of CHAT_URLS) {
+      writeFileSync(join(first.dir, "webhook.json"), position);
+      const child = await watch(chat.envFor(url), ["--grace", "2", "--send", "dead-letters"], first.dir);
+      await until(() => /sent by webhook|cannot send/.test(child.log), WAIT_MS);
+      await child.stop();
+      const texts = chat.all.splice(0).map(({ text }) => text);
+      assert.match(texts.join(), /Queue long_0_x[^]*The console shows the rest/, `${url}: ${child.log}`);
+    }
   });
 
   test("events that were evicted meanwhile are reported as a gap", async () => {

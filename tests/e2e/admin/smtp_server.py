@@ -1,9 +1,10 @@
 """Runs aiosmtpd on a free loopback port. Prints the port, and then each mail as a line of JSON.
 
-usage: smtp_server.py starttls|tls|plain|relay CERTIFICATE KEY PASSWORD OUTAGE
+usage: smtp_server.py starttls|tls|plain|relay|exchange|cram CERTIFICATE KEY PASSWORD OUTAGE
 
 The server has a temporary failure while the file OUTAGE exists, and for the address NAME@... while OUTAGE-NAME
-exists. "plain" and "relay" need no login, but "relay" needs STARTTLS.
+exists. "plain" and "relay" need no login, but "relay" needs STARTTLS. "exchange" offers mechanisms that fail beside
+LOGIN, and "cram" offers only one that fails. A mail with the word "spam" is refused.
 """
 import asyncio
 import email.policy
@@ -20,6 +21,11 @@ tls.load_cert_chain(certificate, key)
 
 
 class Handler:
+    async def handle_EHLO(self, server, session, envelope, name, lines):
+        session.host_name = name
+        offer = {"exchange": "GSSAPI NTLM DIGEST-MD5 CRAM-MD5 LOGIN", "cram": "CRAM-MD5"}.get(mode)
+        return [f"250-AUTH {offer}" if offer and line.startswith("250-AUTH") else line for line in lines]
+
     async def handle_RCPT(self, server, session, envelope, address, options):
         if address.startswith("gone@"):
             return "550 No such mailbox"
@@ -35,7 +41,10 @@ class Handler:
             return "451 Try again later"
         mail = email.message_from_bytes(envelope.content, policy=email.policy.strict)
         text = mail.get_content().replace("\r\n", "\n")
-        print(json.dumps({"recipients": envelope.rcpt_tos, "headers": dict(mail), "text": text}), flush=True)
+        if "spam" in text:
+            return "554 Looks like junk"
+        fields = {"client": session.host_name, "recipients": envelope.rcpt_tos, "headers": dict(mail), "text": text}
+        print(json.dumps(fields), flush=True)
         return "250 OK"
 
 
@@ -47,11 +56,11 @@ def connection():
     return SMTP(
         Handler(),
         hostname="localhost",
-        tls_context=tls if mode in ("starttls", "relay") else None,
+        tls_context=tls if mode not in ("tls", "plain") else None,
         require_starttls=True,
         authenticator=authenticate,
-        auth_required=mode in ("starttls", "tls"),
-        auth_require_tls=mode == "starttls",
+        auth_required=mode not in ("plain", "relay"),
+        auth_require_tls=mode in ("starttls", "exchange", "cram"),
     )
 
 

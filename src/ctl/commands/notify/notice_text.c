@@ -5,6 +5,7 @@
 #include "base/minmax.h"
 #include "base/text/plural.h"
 #include "base/text/printable.h"
+#include "base/text/split.h"
 #include "base/text/text.h"
 #include "base/topic_name.h"
 #include "ctl/cli/answer.h"
@@ -19,6 +20,10 @@
 #define WEBHOOK_EVENTS 100
 /* Slack splits a text of more than 4,000 characters, which would end the code block. */
 #define CHAT_BYTES     3200
+/* Discord refuses more than 2,000 characters. This leaves space for the text around the notices. */
+#define DISCORD_BYTES  1900
+/* Teams accepts about 28 KB. */
+#define TEAMS_BYTES    20000
 
 /* The parts of one notice. The slices point into the notice. */
 struct wording {
@@ -226,6 +231,16 @@ word_restored(struct wording *w, uint64_t count)
            "If nobody has restored a backup, check that the address leads to the right cluster.");
 }
 
+static void
+word_refused(struct wording *w, uint64_t count)
+{
+    (void)count;
+    bytes_put_text(&w->what, "a message was refused");
+    bytes_put_text(&w->text, "This destination has refused a message, which will not be repeated. "
+                             "The output of 'holdfastctl notify' has the reason.\n");
+    advise(w, "See 'holdfastctl problems' and 'holdfastctl notifications'.");
+}
+
 /* count is the number of failed checks. */
 static void
 word_test(struct wording *w, uint64_t count)
@@ -252,6 +267,7 @@ word_event(struct wording *w, const struct notice *n)
         {"cluster.leader", word_leader},
         {"notify.gap", word_gap},
         {"notify.restored", word_restored},
+        {"notify.refused", word_refused},
         {"notify.test", word_test},
     };
     if (json_find(&w->fields, "details") != NULL)
@@ -575,7 +591,7 @@ notice_text_put_mail(const struct notice_text *t, struct bytes *out)
 
 /* --- Webhooks --- */
 
-/* Appends text for a code block, in which Slack and Mattermost apply no formatting. Similar
+/* Appends text for a code block, in which the chat services apply no formatting. Similar
  * characters replace those that could end the block, or begin a mention, a link or an entity. */
 static void
 put_inert(struct bytes *out, struct slice text)
@@ -591,24 +607,95 @@ put_inert(struct bytes *out, struct slice text)
     }
 }
 
-static void
-put_chat_text(const struct notice_text *t, const char *cluster, struct json_writer *w)
+/* Returns the name of the cluster and the notices, shortened to about max_bytes. The caller frees it. */
+static struct bytes
+chat_lines(const struct notice_text *t, const char *cluster, size_t max_bytes)
 {
-    struct bytes inert = {0};
+    struct bytes lines = {0};
+    struct bytes name = {0};
+    bytes_put_text(&lines, "Holdfast ");
+    printable_put_inline(&name, slice_from_text(cluster));
+    put_inert(&lines, slice_of_bytes(&name));
+    bytes_put_u8(&lines, '\n');
+    put_inert(&lines, slice_of_bytes(&t->body));
+    const size_t size = lines.size - 1;
+    lines.size = utf8_prefix(slice_of(lines.data, size), max_bytes).size;
+    if (lines.size < size)
+        bytes_put_text(&lines, "...\nThe console shows the rest.\n");
+    bytes_fini(&name);
+    return lines;
+}
+
+/* Writes a code block and the link, which share max_bytes. A very long link is left out. */
+static void
+put_chat_text(const struct notice_text *t,
+              const char *cluster,
+              size_t max_bytes,
+              const char *member,
+              struct json_writer *w)
+{
+    const struct slice link =
+        slice_of(t->link.data, t->link.size <= max_bytes / 2 ? t->link.size : 0);
+    struct bytes lines = chat_lines(t, cluster, max_bytes - link.size);
     struct bytes text = {0};
-    bytes_put_text(&inert, "Holdfast ");
-    printable_put_inline(&text, slice_from_text(cluster));
-    put_inert(&inert, slice_of_bytes(&text));
-    bytes_put_u8(&inert, '\n');
-    put_inert(&inert, slice_of_bytes(&t->body));
-    struct slice shown = utf8_prefix(slice_of(inert.data, inert.size - 1), CHAT_BYTES);
-    bytes_clear(&text);
-    bytes_printf(&text, "```\n%.*s%s```\n%.*s", SLICE_ARGS(shown),
-                 shown.size + 1 < inert.size ? "...\nThe console shows the rest.\n" : "",
-                 SLICE_ARGS(slice_of_bytes(&t->link)));
-    json_put_text(w, "text", slice_of_bytes(&text));
-    bytes_fini(&inert);
+    bytes_printf(&text, "```\n%.*s```\n%.*s", SLICE_ARGS(slice_of_bytes(&lines)), SLICE_ARGS(link));
+    json_put_text(w, member, slice_of_bytes(&text));
+    bytes_fini(&lines);
     bytes_fini(&text);
+}
+
+/* Writes an element for each line. Unlike a TextBlock, a TextRun does not interpret Markdown. */
+static void
+put_card_lines(struct json_writer *w, struct slice rest)
+{
+    for (bool follows_gap = false; rest.size > 0;) {
+        const struct slice line = split_next(&rest, '\n');
+        if (line.size > 0) {
+            json_object_begin(w, NULL);
+            json_put_string(w, "type", "RichTextBlock");
+            json_put_string(w, "spacing", follows_gap ? "medium" : "none");
+            json_array_begin(w, "inlines");
+            json_object_begin(w, NULL);
+            json_put_string(w, "type", "TextRun");
+            json_put_text(w, "text", line);
+            json_object_end(w);
+            json_array_end(w);
+            json_object_end(w);
+        }
+        follows_gap = line.size == 0;
+    }
+}
+
+/* Writes the members from which a workflow of Teams posts an Adaptive Card. */
+static void
+put_card(const struct notice_text *t, const char *cluster, struct json_writer *w)
+{
+    struct bytes lines = chat_lines(t, cluster, CHAT_BYTES);
+    json_put_string(w, "type", "message");
+    json_array_begin(w, "attachments");
+    json_object_begin(w, NULL);
+    json_put_string(w, "contentType", "application/vnd.microsoft.card.adaptive");
+    json_put_raw(w, "contentUrl", slice_from_text("null"));
+    json_object_begin(w, "content");
+    json_put_string(w, "$schema", "http://adaptivecards.io/schemas/adaptive-card.json");
+    json_put_string(w, "type", "AdaptiveCard");
+    json_put_string(w, "version", "1.2");
+    json_array_begin(w, "body");
+    put_card_lines(w, slice_of_bytes(&lines));
+    json_array_end(w);
+    if (t->link.size > 0) {
+        json_array_begin(w, "actions");
+        json_object_begin(w, NULL);
+        json_put_string(w, "type", "Action.OpenUrl");
+        json_put_string(w, "title", "Open the console");
+        json_put_text(w, "url", slice_of_bytes(&t->link));
+        json_object_end(w);
+        json_array_end(w);
+    }
+    json_object_end(w);
+    json_object_end(w);
+    json_array_end(w);
+    bytes_fini(&lines);
 }
 
 /* Writes the object of a notice, with one further member. */
@@ -625,25 +712,57 @@ put_event(struct json_writer *w, const struct notice *n)
     json_object_end(w);
 }
 
+/* Writes the members for a program. It lists no event that would take the document past max_bytes. */
+static void
+put_details(const struct notice_text *t,
+            const struct notices *s,
+            const char *cluster,
+            size_t max_bytes,
+            struct json_writer *w)
+{
+    size_t count;
+    struct item *items = sort_pending(s, false, &count);
+    json_put_string(w, "cluster", cluster);
+    json_put_text(w, "console", slice_of_bytes(&t->link));
+    json_array_begin(w, "events");
+    for (size_t i = 0; i < count && i < WEBHOOK_EVENTS &&
+                       w->out->size + items[i].notice->fields.size <= max_bytes;
+         i++)
+        put_event(w, items[i].notice);
+    mem_free(items);
+    json_array_end(w);
+    json_put_u64(w, "event_count", count + s->omitted);
+}
+
 void
 notice_text_put_webhook(const struct notice_text *t,
                         const struct notices *s,
                         const char *cluster,
+                        enum outgoing_service service,
                         struct bytes *out)
 {
     struct json_writer w;
-    size_t count;
-    struct item *items = sort_pending(s, false, &count);
     json_write_begin(&w, out);
     json_object_begin(&w, NULL);
-    put_chat_text(t, cluster, &w);
-    json_put_string(&w, "cluster", cluster);
-    json_put_text(&w, "console", slice_of_bytes(&t->link));
-    json_array_begin(&w, "events");
-    for (size_t i = 0; i < count && i < WEBHOOK_EVENTS; i++)
-        put_event(&w, items[i].notice);
-    mem_free(items);
-    json_array_end(&w);
-    json_put_u64(&w, "event_count", count + s->omitted);
+    switch (service) {
+    case SERVICE_OTHER:
+        put_chat_text(t, cluster, CHAT_BYTES, "text", &w);
+        put_details(t, s, cluster, SIZE_MAX, &w);
+        break;
+    case SERVICE_TEAMS: /* Its hosts also serve flows that read the other members. */
+        put_card(t, cluster, &w);
+        put_chat_text(t, cluster, CHAT_BYTES, "text", &w);
+        put_details(t, s, cluster, TEAMS_BYTES, &w);
+        break;
+    case SERVICE_GOOGLE_CHAT: /* It refuses a member that it does not know. */
+        put_chat_text(t, cluster, CHAT_BYTES, "text", &w);
+        break;
+    case SERVICE_DISCORD:
+        put_chat_text(t, cluster, DISCORD_BYTES, "content", &w);
+        break;
+    case SERVICE_DISCORD_AS_SLACK:
+        put_chat_text(t, cluster, DISCORD_BYTES, "text", &w);
+        break;
+    }
     json_object_end(&w);
 }

@@ -6,6 +6,7 @@
 #define HF_CTL_COMMANDS_NOTICE_TEXT_H
 
 #include "ctl/commands/notify/notices.h"
+#include "ctl/transport/outgoing.h"
 
 /* A zeroed struct is an empty message. All texts are UTF-8. */
 struct notice_text {
@@ -25,10 +26,11 @@ void notice_text_fini(struct notice_text *t);
 
 /* Appends the body of a mail. */
 void notice_text_put_mail(const struct notice_text *t, struct bytes *out);
-/* Appends the JSON document for a webhook. holdfastctl(8) describes it. */
+/* Appends the JSON document for a webhook of this service. holdfastctl(8) describes it. */
 void notice_text_put_webhook(const struct notice_text *t,
                              const struct notices *s,
                              const char *cluster,
+                             enum outgoing_service service,
                              struct bytes *out);
 
 #endif

@@ -5,7 +5,8 @@
  * for each destination:
  *
  *   1. It reads the problems, and the notifications after its position.
- *   2. If a message is due (notices.h), it sends one. After a failure, it tries again later.
+ *   2. If a message is due (notices.h), it sends one. After a failure, it tries again later, unless
+ *      the destination refuses only this text.
  *   3. It saves its problems, and the position up to which everything has been reported.
  *
  * A crash between steps 2 and 3 repeats a message. No failure of the cluster, a destination or the
@@ -39,10 +40,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#define GRACE_SECS     120
-#define POLL_DIVISOR   24 /* The pause between two polls is this fraction of the grace period. */
-#define POLL_MAX_MS    5000
-#define PAGES_MAX      1000 /* The pages of one poll. They hold more events than a cluster stores. */
+#define GRACE_SECS   120
+#define POLL_DIVISOR 24 /* The pause between two polls is this fraction of the grace period. */
+#define POLL_MAX_MS  5000
+#define PAGES_MAX    1000 /* The pages of one poll. They hold more events than a cluster stores. */
 #define FILE_MAX_BYTES (64u << 20)
 
 /* The number and the time of an event. A restored cluster can reuse a number, but not the pair. */
@@ -89,13 +90,13 @@ wall_ms(void)
 }
 
 static void
-add_own_event(struct destination *d, const char *action, uint64_t count)
+add_own_event(struct notices *s, const char *action, uint64_t count)
 {
     char event[160];
     (void)snprintf(event, sizeof event,
                    "{\"at_ms\":%" PRIu64 ",\"action\":\"%s\",\"details\":{\"count\":%" PRIu64 "}}",
                    wall_ms(), action, count);
-    notices_add_event(&d->notices, slice_from_text(event), now_monotonic_ms());
+    notices_add_event(s, slice_from_text(event), now_monotonic_ms());
 }
 
 /* --- The cluster --- */
@@ -166,13 +167,13 @@ take_page(struct destination *d, const struct json_object *page)
     uint64_t after_ms = reply_u64(page, "after_ms");
     struct slice rest = reply_array(page, "events");
     if (d->read.number > last.number || (after_ms != 0 && after_ms != d->read.at_ms)) {
-        add_own_event(d, "notify.restored", 0);
+        add_own_event(&d->notices, "notify.restored", 0);
         d->from_ms = d->read.at_ms + 1;
         d->read.number = 0;
         return true;
     }
     if (reply_u64(page, "evicted") > 0 && d->from_ms == 0)
-        add_own_event(d, "notify.gap", reply_u64(page, "evicted"));
+        add_own_event(&d->notices, "notify.gap", reply_u64(page, "evicted"));
     for (struct slice event; rest.size > 0 && reply_next(&rest, &event);)
         notices_add_event(&d->notices, event, now_monotonic_ms());
     if (!d->read.is_known)
@@ -298,7 +299,7 @@ print_sent(const struct options *o, const struct destination *d, struct slice su
 
 /* Reports the pending notices, and prints the outcome. */
 static enum outgoing_result
-send_message(const struct notifier *n, const struct destination *d)
+send_message(const struct notifier *n, const struct destination *d, const struct notices *s)
 {
     const char *console_url =
         n->config.console_url != NULL ? n->config.console_url : n->console_url;
@@ -306,7 +307,7 @@ send_message(const struct notifier *n, const struct destination *d)
     struct bytes data = {0};
     struct bytes error = {0};
     enum outgoing_result result = OUTGOING_SENT;
-    notice_text_init(&t, &d->notices, n->cluster, console_url);
+    notice_text_init(&t, s, n->cluster, console_url);
     struct slice subject = slice_of(t.subject.data, t.subject.size);
     if (d->recipient != NULL) {
         notice_text_put_mail(&t, &data);
@@ -317,18 +318,31 @@ send_message(const struct notifier *n, const struct destination *d)
                            d->recipient, n->config.mail.url,
                            SLICE_ARGS(slice_of(error.data, error.size)));
     } else {
-        notice_text_put_webhook(&t, &d->notices, n->cluster, &data);
-        if (!outgoing_post(&n->config.webhook, slice_of(data.data, data.size), &error)) {
-            result = OUTGOING_REJECTED;
+        notice_text_put_webhook(&t, s, n->cluster, outgoing_service_of(n->config.webhook.url),
+                                &data);
+        result = outgoing_post(&n->config.webhook, slice_of(data.data, data.size), &error);
+        if (result != OUTGOING_SENT)
             (void)ctl_fail(n->o, CTL_FAILED, "cannot send by webhook: %.*s",
                            SLICE_ARGS(slice_of(error.data, error.size)));
-        }
     }
     if (result == OUTGOING_SENT)
         print_sent(n->o, d, subject);
     notice_text_fini(&t);
     bytes_fini(&data);
     bytes_fini(&error);
+    return result;
+}
+
+/* Sends a few fixed words in place of a refused message, whose notices would otherwise be in every later
+ * one. If these are refused too, the text was not the cause, and the notices must wait. */
+static enum outgoing_result
+send_substitute(const struct notifier *n, const struct destination *d)
+{
+    struct notices s;
+    notices_init(&s, n->config.categories, n->grace_ms);
+    add_own_event(&s, "notify.refused", 0);
+    enum outgoing_result result = send_message(n, d, &s);
+    notices_fini(&s);
     return result;
 }
 
@@ -340,7 +354,9 @@ send_if_due(struct notifier *n, struct destination *d, uint64_t round_ms)
 {
     if (round_ms < d->retry_ms || !notices_are_due(&d->notices, now_monotonic_ms()))
         return;
-    enum outgoing_result result = send_message(n, d);
+    enum outgoing_result result = send_message(n, d, &d->notices);
+    if (result == OUTGOING_REFUSED)
+        result = send_substitute(n, d);
     if (result == OUTGOING_SENT) {
         notices_settle(&d->notices, now_monotonic_ms());
         d->pause_ms = 0;
@@ -348,7 +364,7 @@ send_if_due(struct notifier *n, struct destination *d, uint64_t round_ms)
     }
     d->pause_ms = clamp_u64(2 * d->pause_ms, n->grace_ms / 8, n->grace_ms);
     d->retry_ms = now_monotonic_ms() + d->pause_ms;
-    if (result == OUTGOING_REJECTED)
+    if (result != OUTGOING_FAILED)
         return;
     n->turn = (size_t)(d - n->destinations) + 1;
     for (struct destination *other = n->destinations; other < n->destinations + n->count; other++) {
@@ -420,7 +436,7 @@ load(struct notifier *n, struct destination *d)
         (void)reply_copy_text(&saved, "console", n->console_url, sizeof n->console_url);
         notices_load(&d->notices, &saved, now_monotonic_ms());
     } else if (st != ST_IO) {
-        add_own_event(d, "notify.gap", 0);
+        add_own_event(&d->notices, "notify.gap", 0);
         d->is_corrupt = true;
     } else if (errno != ENOENT) {
         code = ctl_fail_file(n->o, d->path);
@@ -554,8 +570,8 @@ run_test(struct notifier *n)
         ctl_note(n->o, "would watch the cluster %s for: %s", n->cluster, n->config.send);
     enum outgoing_result result = OUTGOING_SENT;
     for (size_t i = 0; i < n->count && result != OUTGOING_FAILED; i++) {
-        add_own_event(&n->destinations[i], "notify.test", code != CTL_DONE);
-        result = send_message(n, &n->destinations[i]);
+        add_own_event(&n->destinations[i].notices, "notify.test", code != CTL_DONE);
+        result = send_message(n, &n->destinations[i], &n->destinations[i].notices);
         outcome = result == OUTGOING_SENT ? outcome : CTL_FAILED;
     }
     return code == CTL_DONE ? outcome
