@@ -389,12 +389,14 @@ check_cron(struct command *command, const struct schedule_definition *d)
     else if (has_zone_data(command))
         command_fail(command, EXIT_USAGE,
                      "unknown time zone '%.*s': use the name of a zone in the leader's tzdata, "
-                     "such as Europe/Berlin or UTC",
+                     "such as Europe/Berlin or UTC. For an older name such as US/Eastern, install "
+                     "the package tzdata-legacy on all nodes",
                      (int)zone.size, (const char *)zone.data);
     else
         command_fail(command, EXIT_USAGE,
                      "cannot load the time zone '%.*s', because the leader has no time zone data: "
-                     "install the package tzdata on all nodes, or use UTC",
+                     "install the package tzdata on all nodes, with tzdata-legacy where it exists, "
+                     "or use UTC",
                      (int)zone.size, (const char *)zone.data);
     bytes_fini(&error);
     return false;

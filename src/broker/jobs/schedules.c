@@ -80,7 +80,8 @@ schedules_failure_text(unsigned failure)
         return "The schedule's access key was deleted, has expired or has lost the publish "
                "permission.";
     if (failure == FAILURE_ZONE)
-        return "The leader cannot load the schedule's time zone. Install tzdata on all nodes.";
+        return "The leader cannot load the schedule's time zone. Install tzdata on all nodes, and "
+               "tzdata-legacy for an older name such as US/Eastern.";
     if (failure == FAILURE_QUEUE_FULL)
         return "The queue is full: it has reached max-messages.";
     return failure_text(failure);

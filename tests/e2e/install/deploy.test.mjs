@@ -125,6 +125,12 @@ test("install-deps names the missing packages of each distribution", () => {
   assert.match(missing("ID=gentoo\n", withoutYajl).stderr, /development files: yajl\n$/);
   assert.equal(missing("ID=arch\n", withoutYajl).status, 1);
   assert.equal(missing("ID=arch\n", { "pkg-config": "true" }).status, 0);
+  for (const version of ["12.4+deb12u11", "12ubuntu4.7", "13.8", "13ubuntu10"]) {
+    const { stderr } = missing("ID=debian\n", { "dpkg-query": `test "$3" = base-files && echo ${version}` });
+    assert.match(stderr, version.startsWith("13") ? / tzdata tzdata-legacy\n/ : / tzdata\n/);
+  }
+  for (const file of ["deploy/debian/control", "deploy/container/Containerfile"])
+    assert.match(readFileSync(join(root, file), "utf8"), /tzdata-legacy \| base-files \(<< 13\)/, file);
   const nothingInstalled = { "dpkg-query": "false" };
   assert.match(missing("ID=debian\n", nothingInstalled, "extra").stderr, /missing: binutils .* chromium/);
   assert.match(missing("ID=debian\n", nothingInstalled, "test").stderr, /missing: binutils .* check /);

@@ -36,7 +36,7 @@ test("bad input is rejected with the value and the rule", () => {
     [/0 0 30 2 \*/, "--cron", "0 0 30 2 *"],
     [/0#2' never occurs in the time zone America/, "--cron", "* 2 * 3 0#2", "--time-zone", "America/New_York"],
     ...["Europe", "Mars/Base", "../../../etc/passwd", ""].map((zone) => [
-      new RegExp(`zone '${zone}'.*tzdata`),
+      new RegExp(`zone '${zone}'.*tzdata-legacy`),
       "--cron",
       "@daily",
       "--time-zone",

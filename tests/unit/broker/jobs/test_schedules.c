@@ -247,7 +247,7 @@ START_TEST(a_leader_without_the_zone_reports_that_early_and_recovers)
     zone_cache_fini(&w.b->zones);
     world_fail_over(&w);
     tick(10);
-    ck_assert_ptr_nonnull(strstr(schedules_failure_text(progress()->failure), "tzdata"));
+    ck_assert_ptr_nonnull(strstr(schedules_failure_text(progress()->failure), "tzdata-legacy"));
     tick(3 * HOUR_MS);
     ck_assert_uint_eq(demo()->counts.messages, 0);
     zone_file = TZDATA "Etc/GMT-1";
