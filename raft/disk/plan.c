@@ -417,10 +417,11 @@ op_recovery_done(void *ctx)
 static void
 op_voted_after_grace(void *ctx)
 {
-    disk_record_loss(ctx, "after a crash of its machine, the node waited for recovery-grace-secs "
-                          "and then voted, although a voter that it could not reach may have had a "
-                          "newer log. This concerns only changes with durability 1 from just "
-                          "before the crash");
+    disk_record_loss(ctx,
+                     "after a crash of its machine, the node waited for recovery-grace-secs "
+                     "and then voted, although a voter that it could not reach may have had a "
+                     "newer log. Unless a machine was rolled back to a snapshot, this concerns "
+                     "only changes with durability 1 from just before the crash");
 }
 
 const struct rlog_disk_ops disk_ops = {

@@ -308,16 +308,30 @@ possible_loss(struct problem_text *s, const struct problem_subject *of)
     const uint64_t *h = of->node->health;
     const struct loss_sample *loss = &of->node->loss;
     bool is_quarantine = h[HEALTH_LOSS_IS_QUARANTINE] != 0;
-    bytes_put_text(&s->text, "Confirmed messages may be missing from the whole cluster, and "
-                             "acknowledged ones may return.");
+    /* Only a vote after the grace period has this reason. Every other event can lose fsynced changes. */
+    bool is_vote = !is_quarantine && strstr(loss->reason, "recovery-grace-secs") != NULL;
+    bytes_put_text(&s->text,
+                   is_vote
+                       ? "Messages of durability 2 are safe, unless a machine was rolled back to a "
+                         "snapshot. Those of durability 1 from just before a crash may be missing, "
+                         "and acknowledged ones may return."
+                       : "Confirmed messages may be missing from the whole cluster, and "
+                         "acknowledged ones may return.");
     if (h[HEALTH_LOSSES] > 1)
-        bytes_printf(&s->text, " This is the latest of %" PRIu64 " such events on the node.",
-                     h[HEALTH_LOSSES]);
+        bytes_printf(&s->text, " This is the latest of %" PRIu64 " such events on the node%s.",
+                     h[HEALTH_LOSSES],
+                     is_vote ? ", and the others may concern any durability" : "");
     bytes_printf(&s->cause, "%s: %s.",
                  is_quarantine ? "The node has put its log in quarantine" : "The reason is",
                  loss->reason);
+    if (is_vote && h[HEALTH_LOSSES] == 1)
+        bytes_put_text(&s->next,
+                       "If all messages have durability 2 and no machine was rolled back, "
+                       "just end the problem. Otherwise, compare");
+    else
+        bytes_put_text(&s->next, "Compare");
     bytes_put_text(&s->next,
-                   "Compare the publishers' records with the finished work, and publish again what "
+                   " the publishers' records with the finished work, and publish again what "
                    "is missing. ");
     if (is_quarantine)
         bytes_printf(

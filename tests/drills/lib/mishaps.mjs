@@ -122,7 +122,7 @@ const leadBy = (id) =>
 async function dismissLoss(id, ...patterns) {
   const output = await problems(
     0,
-    new RegExp(`critical +node ${id}.*\\n +Confirmed messages may be missing`),
+    new RegExp(`critical +node ${id}.*\\n +(Confirmed messages may be missing|Messages of durability 2 are safe)`),
     ...patterns,
   );
   const section = runbook(LOSS);

@@ -89,7 +89,9 @@ test("a vote after the grace period is reported until its record is deleted, als
   each("start", 3, 1);
   await cluster.waitLeader();
   const problem = await lossOf(1);
-  assert.match(problem.cause, /recovery-grace-secs.*durability 1/);
+  assert.match(problem.cause, /recovery-grace-secs.*Unless a machine was rolled back.*durability 1/);
+  assert.match(problem.text, /^Messages of durability 2 are safe, unless a machine was rolled back to a snapshot/);
+  assert.match(problem.next, /^If all messages have durability 2/);
   assert.deepEqual([logged(1).length, logged(3).length], [1, 0]);
   assert.match(readFileSync(pathIn(problem), "utf8"), /^reason: after a crash/m);
   each("start", 2);
@@ -131,6 +133,7 @@ test("cluster recover is reported by the recovered node", async () => {
   each("start", 1);
   const problem = await until(() => cluster.ctl(1, "problems").problems.find((p) => p.kind === "possible-loss"));
   assert.match(problem.cause, /'cluster recover' made this node the only member, with the log entries up to \d+/);
+  assert.match(problem.text, /^Confirmed messages may be missing/);
   assert.equal(logged(1).length, 1);
   rmSync(pathIn(problem));
   await until(() => cluster.ctl(1, "problems").problem_count === 0);
