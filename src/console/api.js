@@ -19,6 +19,11 @@ export class ApiError extends Error {
     this.outdated = outdated;
   }
 
+  /** True if the node, or the proxy in front of it, cannot serve anybody now. The request can succeed later. */
+  get isUnavailable() {
+    return this.status >= 500;
+  }
+
   /** True if the server rejected the command, which then had no effect. After other errors it may have run. */
   get isRejection() {
     return (this.status >= 400 && this.status < 500) || this.exit === EXIT_REFUSED;
@@ -87,6 +92,21 @@ export const mayAdministerCluster = () => patternsWith(["admin"]).includes("*");
 /** Returns a string with a character for each byte of the text's UTF-8, which is the form that a header needs. */
 const asBytes = (text) => String.fromCharCode(...new TextEncoder().encode(text));
 
+/** Explains the member "unavailable" of a reply. Another node is no help if the cluster has lost its quorum. */
+function explainUnavailable({ error, unavailable }) {
+  const [, node, reached, peers, cause] = /^node (\d+) reaches (\d+) of (\d+) peers: (.*)$/s.exec(unavailable) ?? [];
+  if (!node) return unavailable ?? error;
+  const isAlone = reached === "0" && peers !== "0";
+  return [
+    sentence(`this node (${node}) reaches ${isAlone ? "none" : reached} of its peers: ${cause}`),
+    isAlone && "Either the other nodes are down, or this one is cut off from them.",
+    "It accepts no access key until it has a leader again.",
+    "On its machine, run 'holdfastctl problems', which uses the control socket and needs no key.",
+  ]
+    .filter(Boolean)
+    .join(" ");
+}
+
 async function request(path, options, key = storedKey()) {
   // The Accept header makes oauth2-proxy report an expired session with 401. Other proxies redirect.
   const login = key ? { Authorization: `Bearer ${asBytes(key)}` } : { "Holdfast-Key": selectedKey() };
@@ -98,7 +118,7 @@ async function request(path, options, key = storedKey()) {
   const reply = await response.json().catch(() => ({}));
   throw new ApiError(
     response.status,
-    reply.error ?? `the node responded with HTTP status ${response.status}`,
+    explainUnavailable(reply) ?? `the node responded with HTTP status ${response.status}`,
     reply.exit,
     reply.code,
     reply.outdated,

@@ -19,6 +19,11 @@ export const connection = { state: "idle", overview: null, rejection: null, onch
 export const isLive = () => connection.state === "live";
 export const isNodeResponding = () => isLive() || connection.state === "no-leader";
 
+/** True if the overview is from a leader that the console no longer hears. A hidden tab can miss a whole failure. */
+export const isOutdated = () => !isLive() && connection.overview?.leader > 0;
+/** True if the node has reported since that overview that it cannot serve, which contradicts the overview's nodes. */
+export const isContradicted = () => isOutdated() && (connection.state === "no-leader" || Boolean(connection.rejection));
+
 let current = null; // the AbortController of the stream
 let timer; // the idle timeout while a stream is open, otherwise the reconnect delay
 let failures = 0;
@@ -46,6 +51,7 @@ async function follow(stream) {
   for await (const { name, data } of watch(stream.signal)) {
     resetIdleTimer(stream);
     failures = 0;
+    connection.rejection = null;
     if (name === "overview") {
       connection.overview = data;
       setClusterTime(data.at_ms);

@@ -11,7 +11,7 @@ import { startKeyboard } from "./keyboard.js";
 import { messageScreen } from "./message.js";
 import { failedNodes, nodesScreen } from "./nodes.js";
 import { overviewScreen } from "./overview.js";
-import { breakable, localButton, mark } from "./parts.js";
+import { breakable, localButton, mark, withCommands } from "./parts.js";
 import { policyScreen } from "./policies.js";
 import { announceProblems } from "./problems.js";
 import { queueScreen } from "./queue.js";
@@ -58,7 +58,13 @@ function banner() {
   if (connection.state === "lost") {
     const advice = "Retrying every few seconds. If this node is down, open the console on another node.";
     return [
-      h("p", mark("critical"), h("b", " Connection lost. "), age, connection.rejection ?? advice),
+      h(
+        "p",
+        mark("critical"),
+        h("b", connection.rejection ? " This node cannot serve the console. " : " Connection lost. "),
+        age,
+        connection.rejection ? [withCommands(connection.rejection), " Retrying every few seconds."] : advice,
+      ),
       localButton("Retry now", connect),
       connection.rejection && failedNodes(), // A node rejects all keys after some time without a leader.
     ];

@@ -1,6 +1,6 @@
 // The status of the nodes: a list for the overview, a notice for every page, and the screen with their connections.
 // The overview has nodes only if the access key may see all queues.
-import { connection, isLive } from "./connection.js";
+import { connection, isContradicted, isOutdated } from "./connection.js";
 import { h } from "./dom.js";
 import { DAY, SECOND, count, duration, number, rate, route, size } from "./format.js";
 import { pager } from "./pager.js";
@@ -26,9 +26,6 @@ function hostOf(node) {
   );
   return isShared ? node.address : withoutPort(node);
 }
-
-/** True if the overview is from a leader that the console no longer hears. A hidden tab can miss a whole failure. */
-const isOutdated = () => !isLive() && connection.overview.leader > 0;
 
 function role(node) {
   // Without a leader, the server does not know the roles of the other nodes.
@@ -62,7 +59,7 @@ function redundancy({ nodes, leader }) {
 /** Returns a paragraph that names the unreachable nodes, or null if there are none. */
 export function failedNodes() {
   const down = connection.overview?.nodes?.filter(isDown) ?? [];
-  if (down.length === 0) return null;
+  if (down.length === 0 || isContradicted()) return null;
   const names = LIST.format(down.map((node) => `${node.id} (${hostOf(node)})`));
   return h(
     "p",
@@ -155,7 +152,7 @@ export function nodesScreen(id) {
   function view(page) {
     const { overview } = connection;
     if (!overview.nodes) return head(h("h1", "Nodes"));
-    const problems = overview.problems.filter(({ queue }) => !queue);
+    const problems = isContradicted() ? [] : overview.problems.filter(({ queue }) => !queue);
     return h(
       "div.column",
       head(h("h1", "Nodes")),

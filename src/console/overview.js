@@ -1,6 +1,6 @@
 // The overview screen, which shows current problems with suggested actions, followed by tasks, queues and nodes.
 import { actor, describeAction } from "./audit.js";
-import { connection, isLive } from "./connection.js";
+import { connection, isContradicted, isLive } from "./connection.js";
 import { h } from "./dom.js";
 import { ago, count, rate, route } from "./format.js";
 import { historySection } from "./history.js";
@@ -12,6 +12,7 @@ import { isRecent, taskList } from "./tasks.js";
 
 function healthSummary(overview, problems) {
   const { problem_count: all, total } = overview;
+  if (isContradicted()) return h("div", h("h1", "The current state of the cluster is unknown"));
   if (all > 0)
     return h("div", h("h1", `${count(all, "problem needs", "problems need")} attention`), problems(overview));
   const traffic = total.out > 0 ? `${rate(total.out)} messages per second pass through` : "There is no traffic in";

@@ -3,13 +3,17 @@ import { checkKey, forgetPerson, loadPermissions, maySomewhere, self } from "./a
 import { ruleList } from "./access.js";
 import { forgetKey, selectKey, storeKey } from "./credentials.js";
 import { h } from "./dom.js";
-import { buttonRow, closeButton, field, localButton, section } from "./parts.js";
+import { SECOND } from "./format.js";
+import { buttonRow, closeButton, field, localButton, section, withCommands } from "./parts.js";
 import { draw, openDialog } from "./screen.js";
 
 const STORED_REASON = "holdfast-signed-out";
 const WRONG_KEY = "The key id or secret is incorrect, or the key has expired.";
 const PROXY_SIGN_OUT = "/oauth2/sign_out";
+const RETRY_INTERVAL = 2 * SECOND;
 
+let proxyOutage = null; // the reason why the node behind an authenticating proxy cannot serve anybody
+let retryTimer;
 let proxyRefusal = null; // the reason why a person behind an authenticating proxy has no access
 
 export function endProxySession(reason) {
@@ -20,7 +24,10 @@ export function endProxySession(reason) {
 
 /** Signs in without a key if an authenticating proxy adds its own. Without such a proxy, the node responds with 401. */
 export async function askProxy() {
-  await loadPermissions().catch((error) => [0, 401].includes(error.status) || endProxySession(error.message));
+  const error = await loadPermissions().catch((failure) => failure);
+  if (error?.status === 0) return;
+  proxyOutage = error?.isUnavailable ? error.message : null;
+  if (error && !proxyOutage && error.status !== 401) endProxySession(error.message);
 }
 
 function leaveProxy() {
@@ -44,31 +51,64 @@ const refusalView = () =>
     ),
   );
 
-/** Signs in. Returns an error message, or null on success. */
+/** Returns a screen that asks the proxy again, and calls onEnd() when the node can serve. */
+function outageScreen(onEnd) {
+  async function retry() {
+    await askProxy();
+    if (!proxyOutage) return onEnd();
+    clearTimeout(retryTimer);
+    retryTimer = setTimeout(retry, RETRY_INTERVAL);
+    draw();
+  }
+  retryTimer = setTimeout(retry, RETRY_INTERVAL);
+  const view = () =>
+    h(
+      "div.sign-in",
+      h("h1", "Cluster unavailable"),
+      h("p.lead", { role: "alert" }, withCommands(proxyOutage)),
+      h("p.soft", "Retrying every few seconds."),
+    );
+  return { title: "Cluster unavailable", isPublic: true, view };
+}
+
+/** Signs in. Returns null on success, and otherwise { message, isTemporary }. */
 async function tryKey(id, secret) {
-  if (!/^[\w-]+$/.test(id) || !/^\P{Cc}+$/u.test(secret)) return WRONG_KEY;
+  if (!/^[\w-]+$/.test(id) || !/^\P{Cc}+$/u.test(secret)) return { message: WRONG_KEY };
   try {
     await checkKey(id, secret);
   } catch (error) {
-    return error.status === 401 ? WRONG_KEY : error.message;
+    if (error.status === 401) return { message: WRONG_KEY };
+    return { message: error.message, isTemporary: error.isUnavailable || error.status === 0 };
   }
   if (!maySomewhere("monitor", "inspect", "manage", "admin"))
-    return "This key cannot use the console. It needs the monitor, inspect, manage or admin permission.";
+    return { message: "This key cannot use the console. It needs the monitor, inspect, manage or admin permission." };
   storeKey(id, secret);
   return null;
 }
 
 export function signInScreen(onSignedIn) {
+  clearTimeout(retryTimer);
+  if (proxyOutage) return outageScreen(onSignedIn);
   if (proxyRefusal) return { title: "No access", isPublic: true, view: refusalView };
-  let failure = sessionStorage.getItem(STORED_REASON);
+  let failure = { message: sessionStorage.getItem(STORED_REASON) };
+  let attempts = 0;
   sessionStorage.removeItem(STORED_REASON);
 
-  async function submit(event) {
+  async function attempt(id, secret) {
+    clearTimeout(retryTimer);
+    const own = ++attempts;
+    const result = await tryKey(id, secret);
+    if (!result) return onSignedIn();
+    if (own !== attempts) return;
+    failure = result;
+    if (failure.isTemporary) retryTimer = setTimeout(attempt, RETRY_INTERVAL, id, secret);
+    draw();
+  }
+
+  function submit(event) {
     event.preventDefault();
     const { key, secret } = event.target.elements;
-    failure = await tryKey(key.value.trim(), secret.value.replace(/^ +| +$/g, ""));
-    if (!failure) return onSignedIn();
-    draw();
+    attempt(key.value.trim(), secret.value.replace(/^ +| +$/g, ""));
   }
 
   const view = () =>
@@ -81,7 +121,8 @@ export function signInScreen(onSignedIn) {
         { onsubmit: submit },
         field("Key id", { name: "key", required: true, autofocus: true, autocomplete: "username" }),
         field("Secret", { name: "secret", type: "password", required: true, autocomplete: "current-password" }),
-        failure && h("p.error", { role: "alert" }, failure),
+        failure.message && h("p.error", { role: "alert" }, withCommands(failure.message)),
+        failure.isTemporary && h("p.soft", "Retrying every few seconds."),
         buttonRow(h("button.main", "Sign in")),
       ),
       section(

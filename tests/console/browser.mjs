@@ -14,6 +14,9 @@ import { until } from "../e2e/lib/harness.mjs";
 export const isFull = Boolean(process.env.CONSOLE_FULL);
 
 export const WAIT_MS = 60000;
+/** What every visitor of a node without a quorum must read. */
+export const NO_QUORUM =
+  /This node \(\d\) reaches none of its peers.* run holdfastctl problems, which uses the control socket/;
 export const DESKTOP = { width: 1440, height: 900 };
 export const PHONE = { width: 390, height: 844 };
 const SHORT_VARIANTS = [

@@ -13,7 +13,7 @@ import { text } from "node:stream/consumers";
 import { after, before, test } from "node:test";
 import { OAuth2Server } from "oauth2-mock-server";
 import { Cluster, root, until } from "../e2e/lib/harness.mjs";
-import { launch, Tab } from "./browser.mjs";
+import { launch, NO_QUORUM, Tab, WAIT_MS } from "./browser.mjs";
 
 const guide = readFileSync(join(root, "docs/operations/sign-in.md"), "utf8");
 const block = (language) => guide.split(`\`\`\`${language}\n`)[1].split("```")[0];
@@ -23,6 +23,7 @@ const PROXY_ADDRESS = "127.0.0.2"; // The nodes see this address. The browser ha
 const FORGED = { "X-Forwarded-User": "boss", "X-Forwarded-Groups": "platform", "X-Forwarded-For": "203.0.113.9" };
 const provider = new OAuth2Server();
 let account; // The claims of the person that the provider signs in.
+let backends; // The nodes that the load balancer uses.
 let cluster, balancer, proxy, browser, url;
 
 async function listen(server) {
@@ -34,7 +35,7 @@ async function listen(server) {
 function roundRobin() {
   let count = 0;
   return createServer((client) => {
-    const { port } = new URL(cluster.info.nodes[count++ % 3].admin);
+    const { port } = new URL(backends[count++ % backends.length].admin);
     const node = connect({ host: "127.0.0.1", port, localAddress: PROXY_ADDRESS });
     node.on("error", () => client.destroy());
     client.on("error", () => node.destroy());
@@ -73,6 +74,7 @@ before(async () => {
   provider.service.on("beforeTokenSigning", ({ payload }) => Object.assign(payload, account));
   await provider.start(0, "127.0.0.1");
   cluster = await Cluster.up({ set: pairs(block("ini").replace("192.0.2.10", PROXY_ADDRESS)) });
+  backends = cluster.info.nodes;
   const commands = block("sh").trim().replaceAll("'", "").split("\n");
   const [sso] = commands.map((line) => cluster.ctl(1, ...line.split(" ").slice(1)));
   await startProxy(sso.secret);
@@ -196,4 +198,23 @@ test("an open page renews its stream unnoticed, and loses access with the group 
   await expired.page.getByText("Your session has ended").waitFor(withinTwoStreams);
   await expired.click("Try again");
   await expired.sees("Sign in with");
+});
+
+test("without a quorum, a person reads the cause instead of a refusal, and gets in when it returns", async (t) => {
+  const open = await signIn(t, "ann", ["platform"]);
+  await open.isLive();
+  backends = cluster.info.nodes.slice(2);
+  for (const id of ["1", "2"]) await cluster.command("kill", id);
+  await until(() => cluster.run("logs", "3").includes("keys.suspended"), WAIT_MS, 500);
+  const arriving = await signIn(t, "ann", ["platform"]);
+  for (const tab of [open, arriving]) {
+    await tab.sees(NO_QUORUM);
+    assert.doesNotMatch(await tab.text(), /No access/);
+  }
+  await arriving.examine("proxy-no-quorum");
+  await cluster.command("start", "2");
+  for (const tab of [open, arriving]) {
+    await tab.isLive();
+    assert.doesNotMatch(await tab.text(), NO_QUORUM);
+  }
 });

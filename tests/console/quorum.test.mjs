@@ -1,0 +1,51 @@
+// Tests what the console's visitors read while the cluster has no quorum, and that their pages recover.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Cluster, until } from "../e2e/lib/harness.mjs";
+import { NO_QUORUM, Tab, WAIT_MS, launch } from "./browser.mjs";
+
+/** @type {(tab: Tab, hidden: boolean) => Promise<void>} */
+const setHidden = ({ page }, hidden) =>
+  page.evaluate((value) => {
+    Object.defineProperty(document, "hidden", { value, configurable: true });
+    document.dispatchEvent(new Event("visibilitychange"));
+  }, hidden);
+
+test("every visitor reads that the node has no peers, and gets in when one returns", async (t) => {
+  const cluster = await Cluster.up();
+  t.after(() => cluster.down());
+  const browser = await launch();
+  t.after(() => browser.close());
+  const { admin } = cluster.info.nodes[2];
+  const [hidden, newcomer, guesser] = await Promise.all([1, 2, 3].map(() => Tab.open(browser, admin)));
+  await hidden.signIn(cluster.info.access_key);
+  await cluster.command("kill", "1");
+  await hidden.sees(/Node 1 .* is unreachable.* 1 problem needs attention/);
+  await setHidden(hidden, true);
+  await cluster.command("kill", "2");
+  await until(() => cluster.run("logs", "3").includes("keys.suspended"), WAIT_MS, 500);
+
+  await newcomer.submitKey(cluster.info.access_key);
+  await newcomer.sees(NO_QUORUM);
+  await newcomer.examineIfFull("sign-in-no-quorum");
+  await guesser.submitKey({ id: "local", secret: "wrong" });
+  await guesser.sees(NO_QUORUM);
+  await setHidden(hidden, false);
+  await hidden.sees(NO_QUORUM);
+  await hidden.sees("The current state of the cluster is unknown");
+  assert.doesNotMatch(await hidden.text(), /2 of|two of|is unreachable|another node/i);
+  await hidden.examineIfFull("no-quorum");
+  await hidden.page.reload();
+  await hidden.sees(NO_QUORUM);
+
+  await cluster.command("start", "2");
+  for (const tab of [hidden, newcomer]) {
+    await tab.isLive();
+    assert.doesNotMatch(await tab.text(), NO_QUORUM);
+  }
+  await guesser.sees("The key id or secret is incorrect");
+  assert.deepEqual(
+    [hidden, newcomer, guesser].flatMap(({ errors }) => errors),
+    [],
+  );
+});
