@@ -311,6 +311,8 @@ export interface Job {
 export interface ConsumeOptions {
   /** The maximum number of concurrent handler calls. The default is 1. */
   concurrency?: number;
+  /** The number of further messages that may wait in the consumer for a free handler. The default is 0. */
+  prefetch?: number;
   /** After this time, the handler's signal aborts and the message is retried. The default is no limit. */
   timeoutSecs?: number;
   /**
