@@ -184,6 +184,7 @@ export class Proxy {
   uploadRate; // If this is set, new connections send this many bytes per second to their node.
   via; // If this is set, all ports lead to this node. A node of another cluster also has that cluster's `ca`.
   onlyHost; // If this is set, the addresses of other hosts refuse connections.
+  onlyNode; // If this is set, the addresses of nodes with another id refuse connections.
   urls = [];
   #servers = [];
   #hasAccepted = false; // True if this turn of the event loop has accepted a connection.
@@ -227,7 +228,7 @@ export class Proxy {
   }
 
   #accept(socket, node, host, secureContext) {
-    const refused = this.isDown || host !== (this.onlyHost ?? host);
+    const refused = this.isDown || host !== (this.onlyHost ?? host) || node.id !== (this.onlyNode ?? node.id);
     this.events.push({
       event: "attempt",
       node: node.id,

@@ -6,6 +6,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs, promisify } from "node:util";
 import { Cluster, program, root, sleepNow, until } from "../e2e/lib/harness.mjs";
+import { canPartition, isolate } from "./partition.mjs";
 import { Proxy } from "./proxy.mjs";
 import { ScenarioRun } from "./steps.mjs";
 
@@ -39,9 +40,10 @@ const TESTS_LIMIT_MS = 600000;
 
 /** The cluster that all scenario runs share. */
 class SharedCluster {
-  participants = new Set(); // The concurrent runs of a scenario that injects node faults.
+  participants = new Set(); // The languages that are running a scenario that injects node faults.
   #barrier;
   #victim;
+  #endPartition;
   #target; // The cluster to which queues move. It is started for the first move.
   #queueCount = 0;
   #manyQueues = []; // Promises for the names of queues that all languages share.
@@ -94,6 +96,7 @@ class SharedCluster {
   }
 
   down() {
+    this.#endPartition?.();
     this.cluster.down();
     this.#target?.down();
   }
@@ -134,8 +137,15 @@ class SharedCluster {
     this.#victim = { id, recovery: signal === "SIGKILL" ? "start" : "resume" };
   }
 
+  isolate(id) {
+    this.#endPartition = isolate(this.cluster, id);
+    this.#victim = { id };
+  }
+
   async heal() {
-    if (this.#victim) await this.cluster.command(this.#victim.recovery, String(this.#victim.id));
+    this.#endPartition?.();
+    this.#endPartition = undefined;
+    if (this.#victim?.recovery) await this.cluster.command(this.#victim.recovery, String(this.#victim.id));
     this.#victim = undefined;
   }
 
@@ -152,10 +162,10 @@ class SharedCluster {
 }
 
 async function perform(shared, scenario, language) {
+  if (scenario.together) shared.participants.add(language);
   const proxy = await Proxy.start(shared.cluster, scenario.host);
   const run = new ScenarioRun(shared, LANGUAGES[language], await shared.newQueue(language), proxy);
   const began = Date.now();
-  if (scenario.together) shared.participants.add(run);
   try {
     await run.run(scenario.steps);
     console.log(`ok   ${language}: ${scenario.name} (${Math.round((Date.now() - began) / 1000)} s)`);
@@ -164,7 +174,7 @@ async function perform(shared, scenario, language) {
   } catch (error) {
     failures.push(`FAIL ${language}: ${scenario.name}\n    ${error.message}`);
   } finally {
-    shared.participants.delete(run);
+    shared.participants.delete(language);
     proxy.stop();
   }
 }
@@ -197,7 +207,7 @@ const scenarios = JSON.parse(readFileSync(join(root, "tests/clients/scenarios.js
 );
 let passed = 0;
 const failures = []; // Failures are printed last, because tests/run shows only the end of the output.
-const shared = new SharedCluster(await Cluster.up());
+let shared = new SharedCluster(await Cluster.up());
 process.on("exit", () => shared.down());
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
 
@@ -218,6 +228,14 @@ await Promise.all(
   }),
 );
 for (const scenario of scenarios.filter(({ together }) => together)) {
+  if (scenario.partition && !canPartition()) {
+    console.log(`note skipped without nft and the right to use it: ${scenario.name}`);
+    continue;
+  }
+  if (scenario.partition) {
+    shared.down();
+    shared = new SharedCluster(await Cluster.up({ set: { "election-timeout-ms": 1000 } }));
+  }
   await Promise.all(languages.map((language) => perform(shared, scenario, language)));
   await shared.heal();
 }

@@ -223,6 +223,15 @@ export class ScenarioRun {
     });
   }
 
+  async onlyNode(role) {
+    this.proxy.onlyNode = (await this.shared.together(this, () => this.shared.node(role))).id;
+  }
+
+  async isolate() {
+    await this.shared.together(this, () => this.shared.isolate(this.proxy.onlyNode));
+    this.proxy.onlyNode = undefined;
+  }
+
   async heal() {
     await this.shared.together(this, () => this.shared.heal());
   }
