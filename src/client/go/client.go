@@ -157,6 +157,7 @@ func (c *Client) endPublish(p *publisher) {
 }
 
 // silenceOf returns the time since the last reply to a publish to the target, or the longest duration if there was none.
+// A login behind which the publisher has waited counts as a reply.
 func (c *Client) silenceOf(to target) time.Duration {
 	c.mu.Lock()
 	p := c.publishers[to]
@@ -166,7 +167,7 @@ func (c *Client) silenceOf(to target) time.Duration {
 	}
 	p.Lock()
 	defer p.Unlock()
-	return time.Since(p.repliedAt)
+	return min(time.Since(p.repliedAt), time.Since(p.turn.progressAt()))
 }
 
 // closeIdlePublishers closes idle publishers until the client has at most limit publishers. It requires the lock.

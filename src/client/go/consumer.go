@@ -70,7 +70,7 @@ func newConsumer(ctx context.Context, q *Queue, handler BatchHandler, options Ba
 // run returns when the session has ended.
 func (c *consumer) run() error {
 	defer close(c.ended)
-	c.err = c.config.maintain(c.sessionCtx, c.queue, c.session)
+	c.err = c.config.maintain(c.sessionCtx, c.queue, c.session, &dialTurn{limit: c.config.consumerDials})
 	c.session.Lock()
 	defer c.session.Unlock()
 	c.isStopping = true

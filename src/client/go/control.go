@@ -95,7 +95,7 @@ func (c *config) startControl(text []byte) *controlConnection {
 	r.replies, r.done = make(chan *frame, 1), make(chan struct{})
 	go func() {
 		defer close(r.done)
-		r.err = c.maintain(ctx, target{}, r)
+		r.err = c.maintain(ctx, target{}, r, &dialTurn{})
 	}()
 	return r
 }

@@ -96,12 +96,15 @@ type config struct {
 	controlRepliedAt atomic.Pointer[time.Time] // the time of the last reply on any control connection
 	firstAttempt     atomic.Int64              // selects the address of the last successful command or login
 	hasLoggedIn      atomic.Bool
+	// Consumers have their own limit, so that no session expires behind a burst of publishers.
+	publisherDials, consumerDials *dialLimit
 
 	onConnectionQuota func() // called without any lock after CodeQuotaConnections
 }
 
 func newConfig(options Options) *config {
 	c := &config{Options: options, tlsSessions: &sessionCache{}, controlSlots: make(chan struct{}, maxControlConnections)}
+	c.publisherDials, c.consumerDials = newDialLimit(), newDialLimit()
 	c.firstAttempt.Store(rand.Int63n(1 << 16))
 	host, _ := os.Hostname() // The process id alone is still a useful name.
 	c.Name = orDefault(c.Name, fmt.Sprintf("%s:%d", host, os.Getpid()))

@@ -36,6 +36,7 @@ type publisher struct {
 	client *Client
 	target target
 	slots  chan struct{} // a semaphore with one element for each pending publish
+	turn   dialTurn
 	ctx    context.Context
 	stop   context.CancelCauseFunc // ends ctx, and thereby the connection
 
@@ -58,6 +59,7 @@ type publisher struct {
 
 func newPublisher(client *Client, to target) *publisher {
 	p := &publisher{client: client, target: to, slots: make(chan struct{}, client.config.MaxPending)}
+	p.turn.limit = client.config.publisherDials
 	p.ctx, p.stop = context.WithCancelCause(client.closed)
 	p.idleTimer = time.AfterFunc(idleHeartbeats*client.config.Heartbeat, p.onIdleTimeout)
 	return p
@@ -135,7 +137,7 @@ func (p *publisher) start() {
 
 func (p *publisher) run() {
 	defer p.client.connections.Done()
-	err := p.client.config.maintain(p.ctx, p.target, p)
+	err := p.client.config.maintain(p.ctx, p.target, p, &p.turn)
 	p.Lock()
 	defer p.Unlock()
 	p.isRunning = false // The next publish reconnects.
@@ -168,6 +170,11 @@ func (p *publisher) loggedIn(conn *connection, reply *frame) {
 	p.inFlight.Store(0)
 	p.lastFailure.Store(nil)
 	p.sendSoon()
+	go func() { // In a burst, no publisher is idle yet when the next one is created.
+		p.client.mu.Lock()
+		defer p.client.mu.Unlock()
+		p.client.closeIdlePublishers(maxIdlePublishers)
+	}()
 }
 
 func (p *publisher) lost(err *Error) {

@@ -77,6 +77,7 @@ type reconnector struct {
 	*config
 	target         target
 	role           role
+	turn           *dialTurn
 	cancel         context.CancelCauseFunc
 	outageTimer    *time.Timer
 	attempt        int // selects the address
@@ -91,19 +92,23 @@ type reconnector struct {
 
 // maintain keeps a logged-in connection for the role, and reconnects with exponential backoff. It returns after a
 // permanent error, after OutageTimeout, or when ctx ends. The result is nil if the cause of ctx is errStopped.
-func (c *config) maintain(ctx context.Context, to target, role role) error {
+func (c *config) maintain(ctx context.Context, to target, role role, turn *dialTurn) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(errStopped)
-	r := &reconnector{config: c, target: to, role: role, cancel: cancel}
+	r := &reconnector{config: c, target: to, role: role, turn: turn, cancel: cancel}
 	defer r.stopOutageTimer()
 	lastReason := "no response"
 	backoff := minBackoff
-	r.attempt = int(c.firstAttempt.Load()) // A dead node must not delay every new connection.
-	for ctx.Err() == nil {
+	for isFirst := true; ctx.Err() == nil; isFirst = false {
 		r.startOutageTimer()
+		turn.begin(ctx)
+		if isFirst {
+			r.attempt = int(c.firstAttempt.Load()) // A dead node must not delay every new connection.
+		}
 		rounds, index := r.attempt/len(c.urls), r.attempt%len(c.urls)
 		address, began := c.urls[index]+to.path(), time.Now()
 		replies, err := r.serve(ctx, address, rounds+index)
+		turn.end(false)
 		if ctx.Err() == nil {
 			lastReason = err.Reason
 		}
@@ -168,6 +173,7 @@ func (r *reconnector) serve(ctx context.Context, address string, rotation int) (
 			conn.end(errorf(CodeInvalid, "%s does not support batches", address))
 			return
 		}
+		r.turn.end(true)
 		r.reportLogin(address)
 		r.role.loggedIn(conn, reply)
 	})
