@@ -169,7 +169,6 @@ const CASES = {
   async "websocket-jobs"(q) {
     const jobs = Array.from({ length: 400 }, (_, n) => `job ${n}`);
     const publisher = await websocket(await create(q), "publisher", { batch: true });
-    cluster.ctl(node().id, "queue", "set", q, "saved-session-timeout-secs=1");
     const confirms = await batch.publish(
       publisher,
       jobs.map((body) => ({ body })),
