@@ -284,6 +284,7 @@ struct queue_live {
     uint32_t unresponsive_consumers;
     /* The cluster time until which a delivery rate explains a backlog, or 0 if it does not. */
     uint64_t rate_limited_until_ms;
+    uint64_t held_until_ms; /* The cluster time at which a snooze's hold ends, or 0. */
 };
 
 /* Returns the live statistics of a queue. On a follower, the leader-only counts are

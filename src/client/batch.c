@@ -9,6 +9,7 @@
 
 /* The next codes are the values of enum holdfast_job_result, in order. */
 #define CONFIRM_DUPLICATE 1
+#define CONFIRM_STARTED   6 /* The replaced job was in flight. */
 
 static_assert(HOLDFAST_ID_SIZE > UUID_TEXT_SIZE, "an id and its NUL must fit");
 
@@ -61,6 +62,9 @@ client_batch_read_confirm(struct reader *r,
 {
     ret_error->code = read_u16(r);
     ret_result->is_duplicate = ret_error->code == CONFIRM_DUPLICATE;
+    ret_result->had_started = ret_error->code == CONFIRM_STARTED;
+    if (ret_result->had_started)
+        ret_error->code = CONFIRM_DUPLICATE + HOLDFAST_JOB_REPLACED;
     if (ret_error->code <= CONFIRM_DUPLICATE + HOLDFAST_JOB_IN_FLIGHT) {
         ret_result->job = ret_error->code == 0
                               ? HOLDFAST_JOB_NONE

@@ -474,6 +474,12 @@ send_acks(struct holdfast_consumer *c, struct unacked *x)
     bytes_fini(&batch);
 }
 
+static bool
+asks_for_hold(const struct unacked *x)
+{
+    return x->verdict == VERDICT_RETRY && x->details.holds_queue;
+}
+
 static void
 send_nack(struct holdfast_consumer *c, struct unacked *x)
 {
@@ -491,6 +497,8 @@ send_nack(struct holdfast_consumer *c, struct unacked *x)
         json_put_bool(&w, "requeue", true);
     else if (x->verdict == VERDICT_UNSEEN)
         json_put_bool(&w, "unseen", true);
+    if (asks_for_hold(x))
+        json_put_bool(&w, "hold", true);
     if (x->details.reason[0] != '\0')
         json_put_string(&w, "reason", x->details.reason);
     json_object_end(&w);
@@ -635,6 +643,11 @@ handle_reply(struct holdfast_consumer *c, const struct fields *reply)
         c->capacity_requests--;
         c->is_catching_up = false;
     } else {
+        if (code == 0 && asks_for_hold(oldest) && fields_find(reply, "held", JSON_TRUE) == NULL)
+            connection_log(&c->connection, HOLDFAST_ERROR,
+                           "message %s was snoozed, but its queue was not held: upgrade all nodes, "
+                           "and raise the format version",
+                           oldest->id);
         while (!finish_oldest(c, code))
             ; /* The failure of a whole batch applies to each of its acks. */
         c->busy_ms = now_monotonic_ms();
@@ -713,7 +726,7 @@ handle_revocation(struct holdfast_consumer *c, const struct fields *frame)
         cancel(c, x->delivery, HOLDFAST_CANCEL_REVOKED);
         connection_log(&c->connection, HOLDFAST_WARNING, "message %s was cancelled: %s", id,
                        is_timeout ? "the queue's ack-timeout-secs has expired"
-                                  : "an operator has removed it");
+                                  : "it was deleted or dead-lettered");
     }
 }
 

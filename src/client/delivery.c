@@ -304,6 +304,14 @@ holdfast_snooze(struct holdfast_message *message, uint32_t delay_secs, const cha
 }
 
 enum holdfast_verdict
+holdfast_snooze_queue(struct holdfast_message *message, uint32_t delay_secs, const char *reason)
+{
+    enum holdfast_verdict verdict = holdfast_snooze(message, delay_secs, reason);
+    delivery_of_message(message)->details.holds_queue = true;
+    return verdict;
+}
+
+enum holdfast_verdict
 holdfast_reject(struct holdfast_message *message, const char *reason)
 {
     store_details(message, reason);

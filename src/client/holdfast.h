@@ -260,7 +260,7 @@ struct holdfast_publication {
     const char *dedupid;
     uint64_t deliver_at_ms; /* The delivery time in ms since 1970, instead of delay_secs. */
     /* An optional id that is unique among the queue's pending jobs. If it is in use, the message
-     * is dropped, unless replaces_job is set and the job is not in flight. */
+     * is dropped, unless replaces_job is set. A replaced job that is running is cancelled. */
     const char *job_id;
     bool replaces_job;
     /* kind and subject are labels that a topic's subscriptions can filter on. */
@@ -296,7 +296,8 @@ struct holdfast_publish_result {
      * first message, which may have been deleted. */
     bool is_duplicate;
     enum holdfast_job_result job;
-    uint64_t reserved[8];
+    uint64_t reserved[7];
+    bool had_started; /* True if the replaced job was in flight. */
 };
 
 /* The outcome of one message of holdfast_publish_many(). */
@@ -378,6 +379,11 @@ int holdfast_cancel_job(struct holdfast *client,
                         const char *queue,
                         const char *job_id,
                         struct holdfast_error *error);
+/* Works like holdfast_cancel_job(), but also deletes a job in flight, and cancels its handler. */
+int holdfast_cancel_job_in_flight(struct holdfast *client,
+                                  const char *queue,
+                                  const char *job_id,
+                                  struct holdfast_error *error);
 /* Sets the delivery time of a pending job, in ms since 1970. Fails like holdfast_cancel_job(). */
 int holdfast_reschedule_job(struct holdfast *client,
                             const char *queue,
@@ -525,6 +531,10 @@ holdfast_retry_after(struct holdfast_message *message, uint32_t delay_secs, cons
  * is at least one second. */
 enum holdfast_verdict
 holdfast_snooze(struct holdfast_message *message, uint32_t delay_secs, const char *reason);
+/* Works like holdfast_snooze(), and stops all deliveries of the queue for the delay, but for at
+ * most an hour. */
+enum holdfast_verdict
+holdfast_snooze_queue(struct holdfast_message *message, uint32_t delay_secs, const char *reason);
 /* Stores a reason like holdfast_retry(), and returns HOLDFAST_REJECT. */
 enum holdfast_verdict holdfast_reject(struct holdfast_message *message, const char *reason);
 /* Adds `output` to the messages that are published atomically with the ack of
@@ -555,7 +565,7 @@ enum holdfast_cancellation {
     HOLDFAST_NOT_CANCELLED,
     /* The consumer's timeout_ms has expired. The message is retried. */
     HOLDFAST_CANCEL_TIMEOUT,
-    /* An operator has removed the message, or the queue's ack-timeout-secs expired. */
+    /* The message was deleted, replaced or dead-lettered, or its ack-timeout-secs expired. */
     HOLDFAST_CANCEL_REVOKED,
     /* The consumer has lost its session. The message is redelivered. */
     HOLDFAST_CANCEL_SESSION_LOST,

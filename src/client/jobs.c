@@ -126,6 +126,18 @@ holdfast_cancel_job(struct holdfast *client,
 }
 
 int
+holdfast_cancel_job_in_flight(struct holdfast *client,
+                              const char *queue,
+                              const char *job_id,
+                              struct holdfast_error *error)
+{
+    struct call c;
+    call_init(&c, "job cancel", queue, "job", job_id);
+    json_put_bool(&c.w, "in-flight", true);
+    return change_job(client, &c, error);
+}
+
+int
 holdfast_reschedule_job(struct holdfast *client,
                         const char *queue,
                         const char *job_id,

@@ -281,8 +281,10 @@ tick_cb(struct connection *l, uint64_t now_ms)
 static void
 put_login_cb(struct connection *l, struct json_writer *w)
 {
-    if (!l->client->options.is_copy)
-        json_put_string(w, "producerid", publisher_of(l)->producer_id);
+    if (l->client->options.is_copy)
+        return;
+    json_put_string(w, "producerid", publisher_of(l)->producer_id);
+    json_put_bool(w, "confirmstarted", true);
 }
 
 /* Stores the producer id of a login reply. If the id is new, the server cannot recognize

@@ -37,8 +37,9 @@ enum unacked_verdict {
 /* The optional fields of a nack. */
 struct nack_details {
     char reason[LIMIT_REASON_BYTES + 1];
-    bool has_delay; /* If false, a retry uses the queue's backoff. */
-    bool is_snooze; /* If set, the retry has a delay and uses no attempt. */
+    bool has_delay;   /* If false, a retry uses the queue's backoff. */
+    bool is_snooze;   /* If set, the retry has a delay and uses no attempt. */
+    bool holds_queue; /* If set, the snooze also stops the queue's deliveries. */
     uint32_t delay_secs;
 };
 

@@ -440,7 +440,7 @@ static const struct family GAUGES[] = {
     {"holdfast_queue_paused", PROM_GAUGE, FIELD(paused),
      "1 while an operator has paused the delivery of messages."},
     {"holdfast_queue_rate_limited", PROM_GAUGE, FIELD(rate_limited),
-     "1 if a consumer has waited for a delivery rate in the last minute."},
+     "1 if a delivery rate or a snooze has stopped deliveries in the last minute."},
     {"holdfast_queue_saved_sessions", PROM_GAUGE, FIELD(counts.saved_sessions),
      "Sessions saved for disconnected consumers."},
     {"holdfast_queue_messages_limit", PROM_GAUGE, FIELD(max_messages),

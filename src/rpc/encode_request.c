@@ -156,6 +156,9 @@ code_settle(struct codec *c, struct settle_fields *s)
         CODE_UP_TO(c, s->retry_ms, UINT64_C(1000) * LIMIT_EXTENDED_DELAY_SECS);
     code_blob(c, &s->reason);
     CODE(c, s->delivery_seq);
+    /* An older version omits the hold, because a refused snooze would leave its message in flight. */
+    if (s->outcome == OUTCOME_SNOOZE && format_has(c->version, 2))
+        CODE(c, s->holds_queue);
 }
 
 static void

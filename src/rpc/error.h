@@ -169,8 +169,8 @@ enum failure_kind {
       "subscribers.")                                                                  \
     X(FAILURE_RETRY, 307, 1, REQUEST,                                                  \
       "Invalid retry. Must be true or an integer from 0 to 604800 (31536000 in "       \
-      "extended mode). snooze must be such an integer. requeue and unseen must be " \
-      "booleans.")                          \
+      "extended mode). snooze must be such an integer. hold, requeue and unseen must " \
+      "be booleans, and hold needs a snooze.")                          \
     X(FAILURE_REASON, 308, 1, REQUEST, "Invalid reason. Must be a string.")            \
     X(FAILURE_ACKS, 309, 1, REQUEST, \
       "Invalid acks. Must be an array of one or more message ids.") \

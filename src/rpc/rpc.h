@@ -172,6 +172,8 @@ struct publish_fields {
     /* True if the message comes from a holding queue, so that no exchange delays it again. Only the
      * broker sets it. */
     bool is_released;
+    /* True if the job that the message replaces is in flight. Only the broker sets it. */
+    bool replaces_started_job;
     /* The delivery time in ms since 1970, from which the broker computes the delay, or 0. */
     uint64_t deliver_at_ms;
     /* Lets the broker recognize a retried publish. The client supplies `seq`, the
@@ -189,6 +191,7 @@ enum publish_outcome {
     PUBLISH_JOB_KEPT, /* The message was dropped, because a waiting job has its id. */
     PUBLISH_JOB_REPLACED,
     PUBLISH_JOB_IN_FLIGHT, /* The message was dropped, because an in-flight job has its id. */
+    PUBLISH_JOB_REPLACED_STARTED, /* The replaced job was in flight. Since format version 2. */
     PUBLISH_OUTCOMES
 };
 
@@ -269,6 +272,9 @@ struct settle_fields {
     bool may_be_deleted;
     /* True if the protocol does not pass the reply on to the client (broker/delivery/settle.c). */
     bool is_unconfirmed;
+    /* If set, OUTCOME_SNOOZE also stops the queue's deliveries. reply.number is then 1 if it has
+     * done so, which needs format version 2. */
+    bool holds_queue;
     enum outcome outcome;
     uint64_t retry_ms;
     struct blob *reason; /* The consumer's failure reason from reason_new(), or NULL. */
@@ -465,6 +471,8 @@ struct login_fields {
     /* True if the client enables batches. This field and the next are not encoded. */
     bool has_batches;
     bool has_unconfirmed_acks; /* True if a subscriber's ack batches need not wait for an fsync. */
+    bool
+        confirms_started; /* True if a batch may contain PUBLISH_JOB_REPLACED_STARTED. Not encoded. */
 };
 
 enum reply_shape {

@@ -252,7 +252,7 @@ write_json(struct bench *b, const struct rpc_msg *rpc)
     static const struct reply_names names = {.instance_type = "self-hosted", .region = "local"};
     size_t begin = ws_encode_begin(&b->written);
     if (rpc->kind == RPC_DELIVERY)
-        delivery_format(CONTAINER_OF(rpc, const struct delivery, rpc), &b->written);
+        delivery_format(CONTAINER_OF(rpc, const struct delivery, rpc), true, &b->written);
     else
         reply_format(CONTAINER_OF(rpc, const struct request, rpc), &names, &b->written);
     ws_encode_end(&b->written, begin, WS_TEXT);
@@ -265,7 +265,7 @@ write_entries(struct bench *b, const struct rpc_msg *rpc)
     if (rpc->kind == RPC_DELIVERY)
         ws_batch_put_delivery(CONTAINER_OF(rpc, const struct delivery, rpc), NULL, &b->written);
     else
-        ws_batch_add_results(CONTAINER_OF(rpc, const struct request, rpc), &b->written);
+        ws_batch_add_results(CONTAINER_OF(rpc, const struct request, rpc), true, &b->written);
 }
 
 /* Removes either the deliveries or the replies from b->out, and encodes them. */

@@ -56,7 +56,7 @@ check_request(struct request *r, struct bytes *results)
         if (batch->entries[i].code == 0)
             check_delivery(&batch->publishes[i]);
     }
-    ws_batch_add_results(forwarded, results);
+    ws_batch_add_results(forwarded, true, results);
     rpc_free(&forwarded->rpc);
 }
 

@@ -10,9 +10,6 @@
 #include "broker/delivery/forward.h"
 #include "queue/message/message_history.h"
 
-/* No limit ends a series of snoozes, so without a minimum it could be a busy loop. */
-#define SNOOZE_MIN_MS 1000
-
 static void
 on_waiting(void *ctx, struct message *m)
 {

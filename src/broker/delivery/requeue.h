@@ -4,6 +4,9 @@
 
 #include "broker/delivery/trim.h"
 
+/* No limit ends a series of snoozes, so without a minimum it could be a busy loop. */
+#define SNOOZE_MIN_MS 1000
+
 /* Returns the parameters for requeuing messages of q at now_ms, of which at most `length` die. Its
  * callbacks count delayed messages, failures and dead letters, and schedule the work that follows. */
 struct requeue

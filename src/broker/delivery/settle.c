@@ -18,9 +18,11 @@
 #include "broker/delivery/requeue.h"
 #include "broker/delivery/retry.h"
 #include "broker/delivery/session.h"
+#include "broker/delivery/throttle.h"
 #include "queue/message/message_history.h"
 #include "queue/message/outcomes.h"
 #include "queue/metadata_fields.h"
+#include "queue/record/format_version.h"
 
 /* Returns true if the request settles an earlier delivery of the in-flight message m, for
  * example one that timed out while the request was in transit. */
@@ -264,6 +266,18 @@ settle_record_response(struct broker *b, struct client *c)
     }
 }
 
+/* Holds the queue if a snooze asks for that, and returns true if it has done so. In format version
+ * 1, a follower cannot forward the hold, so the leader's own clients get none either. */
+static bool
+hold_queue(struct broker *b, struct leader_queue *lq, const struct settle_fields *settle)
+{
+    if (!settle->holds_queue || !format_has(b->state->format_version, 2))
+        return false;
+    uint64_t snooze_ms = max_u64(settle->retry_ms, SNOOZE_MIN_MS);
+    throttle_hold(b, lq, min_u64(snooze_ms, HOLD_MAX_MS));
+    return true;
+}
+
 void
 settle_handle(struct broker *b, struct client *c, struct request *r)
 {
@@ -277,6 +291,7 @@ settle_handle(struct broker *b, struct client *c, struct request *r)
     }
     bool is_ack = r->settle.outcome == OUTCOME_ACK;
     uint64_t required_batch = settle_apply(b, c, m, &r->settle);
+    r->reply.number = hold_queue(b, c->lq, &r->settle);
     reply_id(b, c, r, &r->settle.id, required_batch);
     consumer_update(b, c->consumer);
     if (!is_ack)

@@ -47,8 +47,9 @@ struct key_bucket {
 struct throttle {
     struct meter queue_meter;
     struct meter key_meter;
-    reading next; /* The bucket of the queue. */
-    bool is_throttled;
+    reading next;                /* The bucket of the queue. */
+    uint64_t held_until_mono_ms; /* The end of the last hold, or 0 if there has been none. */
+    bool is_throttled;           /* True if the queue is held or has no token. */
     bool is_pool_full;
     uint64_t limited_until_ms;
     struct map by_key;
@@ -214,6 +215,14 @@ is_pool_full(const struct broker *b, const struct leader_queue *lq)
                                bucket_cost_bytes(UINT8_MAX) + count / 4 * BUCKET_COST_BYTES);
 }
 
+/* Returns the time from the last update of the meters until the queue may deliver. */
+static uint64_t
+queue_wait_ms(const struct throttle *t)
+{
+    return max_u64(meter_wait_ms(&t->queue_meter, t->next),
+                   excess_u64(t->held_until_mono_ms, t->queue_meter.mono_ms));
+}
+
 /* Sets the timer for the next step. The meters must be up to date. */
 static void
 schedule(struct broker *b, struct leader_queue *lq)
@@ -221,7 +230,7 @@ schedule(struct broker *b, struct leader_queue *lq)
     struct throttle *t = lq->throttle;
     uint64_t wait_ms = min_u64(first_wait_ms(t, &t->throttled), first_wait_ms(t, &t->refilling));
     if (t->is_throttled)
-        wait_ms = min_u64(wait_ms, meter_wait_ms(&t->queue_meter, t->next));
+        wait_ms = min_u64(wait_ms, queue_wait_ms(t));
     if (t->throttled.count > 0 && !keys_are_indexed(lq->queue))
         wait_ms = 0;
     t->is_pool_full = is_pool_full(b, lq);
@@ -268,6 +277,27 @@ throttle_take(struct broker *b, struct leader_queue *lq, struct slice key)
 }
 
 void
+throttle_hold(struct broker *b, struct leader_queue *lq, uint64_t hold_ms)
+{
+    if (lq->throttle == NULL)
+        begin_throttle(b, lq);
+    struct throttle *t = lq->throttle;
+    update_meters(b, lq);
+    t->held_until_mono_ms = max_u64(t->held_until_mono_ms, b->clock.mono_ms + hold_ms);
+    t->is_throttled = true;
+    throttle_note_demand(b, lq);
+    schedule(b, lq);
+}
+
+uint64_t
+throttle_held_until_ms(const struct broker *b, const struct leader_queue *lq)
+{
+    uint64_t left_ms =
+        lq->throttle == NULL ? 0 : excess_u64(lq->throttle->held_until_mono_ms, b->clock.mono_ms);
+    return left_ms == 0 ? 0 : b->clock.time_ms + left_ms;
+}
+
+void
 throttle_step(struct broker *b, struct leader_queue *lq)
 {
     struct throttle *t = lq->throttle;
@@ -276,9 +306,9 @@ throttle_step(struct broker *b, struct leader_queue *lq)
     if (leader_queue_has_demand(lq))
         throttle_note_demand(b, lq);
     update_meters(b, lq);
-    if (t->queue_meter.per_ms == 0 && t->key_meter.per_ms == 0)
+    if (t->queue_meter.per_ms == 0 && t->key_meter.per_ms == 0 && t->held_until_mono_ms == 0)
         t->limited_until_ms = 0;
-    t->is_throttled = meter_wait_ms(&t->queue_meter, t->next) > 0;
+    t->is_throttled = queue_wait_ms(t) > 0;
     do {
         work_charge(b, WORK_DECISION_STEPS);
         if (first_wait_ms(t, &t->refilling) == 0)
@@ -288,7 +318,7 @@ throttle_step(struct broker *b, struct leader_queue *lq)
         else if (keys_index_earlier(lq->queue))
             break;
     } while (work_may_continue(b));
-    if (t->by_key.count == 0 && b->clock.time_ms >= t->limited_until_ms &&
+    if (t->by_key.count == 0 && !t->is_throttled && b->clock.time_ms >= t->limited_until_ms &&
         meter_wait_ms(&t->queue_meter, t->next + t->queue_meter.spare) == 0)
         throttle_queue_fini(b, lq);
     else
@@ -301,8 +331,7 @@ throttle_wait_ms(const struct broker *b, const struct leader_queue *lq)
     const struct throttle *t = lq->throttle;
     if (t == NULL || t->is_pool_full || (!t->is_throttled && t->throttled.count == 0))
         return UINT64_MAX;
-    return excess_u64(t->is_throttled ? meter_wait_ms(&t->queue_meter, t->next)
-                                      : first_wait_ms(t, &t->throttled),
+    return excess_u64(t->is_throttled ? queue_wait_ms(t) : first_wait_ms(t, &t->throttled),
                       b->clock.mono_ms - t->queue_meter.mono_ms);
 }
 
@@ -311,7 +340,8 @@ throttle_note_demand(const struct broker *b, struct leader_queue *lq)
 {
     if (throttle_wait_ms(b, lq) == UINT64_MAX)
         return;
-    lq->throttle->limited_until_ms = b->clock.time_ms + LIMITED_MS;
+    lq->throttle->limited_until_ms =
+        max_u64(b->clock.time_ms, throttle_held_until_ms(b, lq)) + LIMITED_MS;
     queue_request_scan(lq->queue);
 }
 

@@ -5,15 +5,19 @@
  * queue delivers nothing. A throttled key is blocked in the key index (queue/message/keys.h), so
  * dispatch and the pager skip it. The waiting messages do not change.
  *
+ * A snooze can also hold its queue, which is then throttled for that time, with or without a rate.
+ *
  * A full bucket is freed. The buckets of keys are charged to the pool ACCOUNT_THROTTLES. If that
  * has no space for another one, the whole queue waits, because it could otherwise exceed a rate.
  *
  * Nothing is replicated, so a new leader starts with one token for a queue, and with a full bucket
- * for each key. Leader only, core thread only. */
+ * for each key. It knows no hold. Leader only, core thread only. */
 #ifndef HF_BROKER_THROTTLE_H
 #define HF_BROKER_THROTTLE_H
 
 #include "broker/core/internal.h"
+
+#define HOLD_MAX_MS 3600000 /* The longest time for which a snooze holds its queue. */
 
 struct throttle;
 
@@ -39,6 +43,12 @@ throttle_count_delivery(struct broker *b, struct leader_queue *lq, const struct 
         throttle_take(b, lq, message_key(m));
 }
 
+/* Throttles the queue for hold_ms, which must not be 0. Never shortens an earlier hold. */
+void throttle_hold(struct broker *b, struct leader_queue *lq, uint64_t hold_ms);
+
+/* Returns the cluster time at which the queue's hold ends, or 0 if it is not held. */
+uint64_t throttle_held_until_ms(const struct broker *b, const struct leader_queue *lq);
+
 /* Applies changed settings, releases what has a token again, and frees full buckets, for one turn.
  * The caller must then dispatch the queue. */
 void throttle_step(struct broker *b, struct leader_queue *lq);
@@ -51,7 +61,7 @@ uint64_t throttle_wait_ms(const struct broker *b, const struct leader_queue *lq)
 void throttle_note_demand(const struct broker *b, struct leader_queue *lq);
 
 /* Returns the cluster time until which a rate counts as the cause of the queue's backlog, or 0 if
- * it does not. That is a minute after a consumer last waited for a token. */
+ * it does not. That is a minute after a consumer last waited for a token, or after a hold. */
 uint64_t throttle_limited_until_ms(const struct broker *b, const struct leader_queue *lq);
 
 /* Releases all keys and frees the queue's buckets, if it has any. */

@@ -373,6 +373,7 @@ broker_queue_live(const struct broker *b, const struct queue *q, struct queue_li
     ret_live->copy_subscribers = lq->clients.logged_in[QUEUE_COPY][ROLE_SUBSCRIBER];
     ret_live->tasks = lq->clients.open_count;
     ret_live->rate_limited_until_ms = throttle_limited_until_ms(b, lq);
+    ret_live->held_until_ms = throttle_held_until_ms(b, lq);
     ret_live->unresponsive_consumers =
         (uint32_t)min_u64(lq->clients.unresponsive, ret_live->columns[STATS_SUBSCRIBERS]);
     ret_live->polls = lq->polls.count;

@@ -5,6 +5,7 @@
 #include "broker/publish/pending.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/dedup.h"
+#include "queue/record/format_version.h"
 
 static struct slice
 key_of(const struct publish_fields *publish)
@@ -26,6 +27,13 @@ duplicates_find_original(const struct broker *b,
         q, dedup_scoped_id(q, publish_dedup(publish), key_of(publish), now_ms, buffer), now_ms);
 }
 
+enum publish_outcome
+duplicates_replacement_outcome(const struct broker *b, bool had_started)
+{
+    return had_started && format_has(b->state->format_version, 2) ? PUBLISH_JOB_REPLACED_STARTED
+                                                                  : PUBLISH_JOB_REPLACED;
+}
+
 /* Returns what a publish with a job id would do. Stores the pending job's message id in *ret_id. */
 static enum publish_outcome
 job_outcome(const struct broker *b,
@@ -37,9 +45,9 @@ job_outcome(const struct broker *b,
     *ret_id = job.id;
     if (job.state == JOB_ABSENT)
         return PUBLISH_JOB_CREATED;
-    if (job.state == JOB_IN_FLIGHT)
-        return PUBLISH_JOB_IN_FLIGHT;
-    return publish->replaces_job ? PUBLISH_JOB_REPLACED : PUBLISH_JOB_KEPT;
+    if (publish->replaces_job)
+        return duplicates_replacement_outcome(b, job.state == JOB_IN_FLIGHT);
+    return job.state == JOB_IN_FLIGHT ? PUBLISH_JOB_IN_FLIGHT : PUBLISH_JOB_KEPT;
 }
 
 enum publish_outcome
@@ -62,7 +70,7 @@ duplicates_replaced_job(const struct broker *b,
                         const struct publish_fields *publish)
 {
     struct uuid id;
-    if (duplicates_outcome(b, q, publish, &id) != PUBLISH_JOB_REPLACED)
+    if (!duplicates_is_replacement(duplicates_outcome(b, q, publish, &id)))
         return (struct replaced_job){0, 0};
     const struct job_entry *job = job_index_find(q, publish_job_id(publish).data);
     if (job->segment != 0)

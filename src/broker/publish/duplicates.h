@@ -15,6 +15,16 @@ struct replaced_job {
     uint32_t resident_bytes;
 };
 
+/* Returns true if a publish with this outcome takes the place of a pending job. */
+static inline bool
+duplicates_is_replacement(enum publish_outcome outcome)
+{
+    return outcome == PUBLISH_JOB_REPLACED || outcome == PUBLISH_JOB_REPLACED_STARTED;
+}
+
+/* Returns the outcome of a replacement. Format version 1 cannot say that the job had started. */
+enum publish_outcome duplicates_replacement_outcome(const struct broker *b, bool had_started);
+
 /* Returns what a publish with replaces_job would free in q. */
 struct replaced_job duplicates_replaced_job(const struct broker *b,
                                             const struct queue *q,

@@ -59,9 +59,10 @@ pending_job_delete(struct broker *b,
 {
     const struct job_entry *job = job_index_find(lq->queue, job_id.data);
     if (job->segment == 0) {
-        bool is_expired = job_index_is_expired(lq->queue, job, b->clock.time_ms);
-        withdraw_message(b, lq, queue_message(lq->queue, &job->id),
-                         is_expired ? REMOVED_EXPIRED : removal);
+        struct message *m = queue_message(lq->queue, &job->id);
+        bool is_expired =
+            m->state == MESSAGE_WAITING && job_index_is_expired(lq->queue, job, b->clock.time_ms);
+        withdraw_message(b, lq, m, is_expired ? REMOVED_EXPIRED : removal);
     } else {
         uint64_t segment = job->segment;
         /* The job may be the message for which the pager had no memory. */
@@ -179,7 +180,7 @@ check_change(const struct broker *b, const struct queue *q, struct job_change *c
         return code;
     if (change->job.state == JOB_ABSENT)
         return FAILURE_NO_JOB;
-    if (change->job.state == JOB_IN_FLIGHT)
+    if (change->job.state == JOB_IN_FLIGHT && !change->cancels_in_flight)
         return FAILURE_JOB_IN_FLIGHT;
     return change->at_ms != 0 && b->is_full ? FAILURE_NO_DISK_SPACE
                                             : admit_request_id(b, q, change);

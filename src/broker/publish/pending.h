@@ -26,7 +26,8 @@ struct job_change {
     /* Up to 64 bytes that identify the request, or empty. The queue remembers them as
      * a deduplication id, so that a retry cannot change a later job with the same id. */
     struct slice request_id;
-    bool is_audited; /* True if a cancellation is recorded in the audit log. */
+    bool cancels_in_flight; /* If set, a job in flight is also cancelled. at_ms must be 0. */
+    bool is_audited;        /* True if a cancellation is recorded in the audit log. */
     /* The remaining fields are the result. */
     enum failure code; /* 0 or an error code. */
     struct late_delay late;
@@ -37,8 +38,8 @@ struct job_change {
 struct pending_job
 pending_job_find(const struct broker *b, const struct queue *q, const uint8_t *hash);
 
-/* Deletes the message that owns a stored job id. The message must exist and must not be in flight.
- * The batch must be pinned. */
+/* Deletes the message that owns a stored job id. The message must exist. If it is in flight, its
+ * delivery is withdrawn. The batch must be pinned. */
 void pending_job_delete(struct broker *b,
                         struct leader_queue *lq,
                         struct slice job_id,

@@ -33,9 +33,11 @@
 #define ID_MARGIN_MS   200
 #define CLOCK_AFTER_MS (LIMIT_ID_AHEAD_MS / 2)
 
-/* This bit in the last byte of a job's message id is set if the job has replaced another. A
- * producer remembers only the id, from which a retry must get the same outcome. */
+/* These bits in the last byte of a job's message id are set if the job has replaced another, and if
+ * that one was in flight. A producer remembers only the id, from which a retry must get the same
+ * outcome. */
 #define ID_REPLACED 1
+#define ID_STARTED  2
 
 static bool
 is_dropped(enum publish_outcome outcome)
@@ -154,7 +156,8 @@ publish_message(struct broker *b,
     if (f->job_size > 0) {
         record.job = publish_job_id(publish);
         record.fields.job_size = f->job_size;
-        record.id.b[UUID_SIZE - 1] &= (uint8_t)~ID_REPLACED;
+        record.id.b[UUID_SIZE - 1] &= (uint8_t)~(ID_REPLACED | ID_STARTED);
+        record.id.b[UUID_SIZE - 1] |= publish->replaces_started_job ? ID_STARTED : 0;
         record.id.b[UUID_SIZE - 1] |= publish->replaces_job ? ID_REPLACED : 0;
     }
     uint8_t scoped[DEDUP_SCOPED_BYTES];
@@ -232,7 +235,8 @@ store_job(struct broker *b,
     publish->body = body;
     struct slice job_id = publish_job_id(publish);
     bool has_owner = job_index_find(c->lq->queue, job_id.data) != NULL;
-    publish->replaces_job = result->outcome == PUBLISH_JOB_REPLACED;
+    publish->replaces_job = duplicates_is_replacement(result->outcome);
+    publish->replaces_started_job = result->outcome == PUBLISH_JOB_REPLACED_STARTED;
     if (has_owner) {
         batch_pin(b);
         pending_job_delete(b, c->lq, job_id, REMOVED_REPLACED);
@@ -309,8 +313,11 @@ admit_sequence(struct broker *b,
     }
     enum producer_outcome outcome = producer_outcome(c->producer, publish->producer.seq, &id);
     if (outcome == PRODUCER_STORED) {
-        bool has_replaced = (id.b[UUID_SIZE - 1] & ID_REPLACED) != 0;
-        enum publish_outcome of_job = has_replaced ? PUBLISH_JOB_REPLACED : PUBLISH_JOB_CREATED;
+        uint8_t marks = id.b[UUID_SIZE - 1];
+        enum publish_outcome of_job =
+            (marks & ID_REPLACED) != 0
+                ? duplicates_replacement_outcome(b, (marks & ID_STARTED) != 0)
+                : PUBLISH_JOB_CREATED;
         *ret_result = duplicate_of(b, &id, publish->fields.job_size > 0 ? of_job : PUBLISH_STORED);
         return false;
     }

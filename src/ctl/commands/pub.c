@@ -101,6 +101,7 @@ send_to_socket(const struct options *o,
     if (code == CTL_DONE && !reply_copy_text(&a.fields, "id", result->id, sizeof result->id))
         code = ctl_fail(o, CTL_FAILED, "cannot parse the reply");
     result->is_duplicate = code == CTL_DONE && reply_bool(&a.fields, "duplicate");
+    result->had_started = code == CTL_DONE && reply_bool(&a.fields, "started");
     char job[16] = "";
     if (code == CTL_DONE && reply_copy_text(&a.fields, "job", job, sizeof job))
         for (enum holdfast_job_result i = HOLDFAST_JOB_CREATED; i <= HOLDFAST_JOB_IN_FLIGHT; i++)
@@ -122,15 +123,18 @@ print_result(const struct options *o, const struct holdfast_publish_result *resu
         (void)snprintf(json, sizeof json, "{\"status\":\"Success.\",\"subscribers\":%s}", text);
     } else if (result->job != HOLDFAST_JOB_NONE) {
         (void)snprintf(text, sizeof text, "%s", result->id);
-        (void)snprintf(json, sizeof json, "{\"id\":\"%s\",\"status\":\"Success.\",\"job\":\"%s\"}",
-                       text, JOB_RESULTS[result->job].name);
+        (void)snprintf(
+            json, sizeof json, "{\"id\":\"%s\",\"status\":\"Success.\",\"job\":\"%s\"%s}", text,
+            JOB_RESULTS[result->job].name, result->had_started ? ",\"started\":true" : "");
     } else {
         (void)snprintf(text, sizeof text, "%s", result->id);
         (void)snprintf(json, sizeof json, "{\"id\":\"%s\",\"status\":\"Success.\"%s}", text,
                        result->is_duplicate ? ",\"duplicate\":true" : "");
     }
     ctl_reply_line(o, slice_from_text(json), slice_from_text(text));
-    if (JOB_RESULTS[result->job].note != NULL)
+    if (result->had_started)
+        ctl_note(o, "replaced: the job with this id had started, and its delivery was withdrawn");
+    else if (JOB_RESULTS[result->job].note != NULL)
         ctl_note(o, "%s", JOB_RESULTS[result->job].note);
     if (result->is_duplicate)
         ctl_note(o, "duplicate: nothing was stored, and the id is that of the first message");

@@ -63,8 +63,9 @@ ws_batch_count(uint8_t *header, uint32_t added)
 }
 
 /* Adds the results of the completed RPC_BATCH request r to the batch in `results`. If `results` is
- * empty, begins the batch first. */
-void ws_batch_add_results(const struct request *r, struct bytes *results);
+ * empty, begins the batch first. Unless confirms_started is set, PUBLISH_JOB_REPLACED_STARTED becomes
+ * PUBLISH_JOB_REPLACED, because the client would read an unknown code as a failure. */
+void ws_batch_add_results(const struct request *r, bool confirms_started, struct bytes *results);
 
 /* Appends the entry of a delivery in distribute mode, and converts its body if that is not stored
  * as raw bytes. If ret_body is not NULL and the body is large or needs no conversion, appends only

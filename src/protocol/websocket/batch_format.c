@@ -14,11 +14,15 @@ ws_batch_begin(struct bytes *out, enum ws_batch_kind kind)
 }
 
 static void
-put_confirm(const struct client_batch_entry *entry, unsigned code, struct bytes *out)
+put_confirm(const struct client_batch_entry *entry,
+            unsigned code,
+            bool confirms_started,
+            struct bytes *out)
 {
     if (code == 0) {
         uint8_t *at = bytes_extend(out, sizeof(uint16_t) + UUID_SIZE);
-        put_u16(at, entry->outcome);
+        bool is_unknown = entry->outcome == PUBLISH_JOB_REPLACED_STARTED && !confirms_started;
+        put_u16(at, is_unknown ? PUBLISH_JOB_REPLACED : entry->outcome);
         memcpy(at + sizeof(uint16_t), entry->id.b, UUID_SIZE);
         return;
     }
@@ -31,7 +35,7 @@ put_confirm(const struct client_batch_entry *entry, unsigned code, struct bytes 
 }
 
 void
-ws_batch_add_results(const struct request *r, struct bytes *results)
+ws_batch_add_results(const struct request *r, bool confirms_started, struct bytes *results)
 {
     const struct client_batch *batch = r->batch;
     bool has_publishes = batch->publishes != NULL;
@@ -40,7 +44,7 @@ ws_batch_add_results(const struct request *r, struct bytes *results)
     ws_batch_count(results->data, batch->count);
     for (uint32_t i = 0; i < batch->count; i++) {
         if (has_publishes)
-            put_confirm(&batch->entries[i], client_batch_code(r, i), results);
+            put_confirm(&batch->entries[i], client_batch_code(r, i), confirms_started, results);
         else
             bytes_put_u16(results, (uint16_t)client_batch_code(r, i));
     }

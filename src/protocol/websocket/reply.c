@@ -32,6 +32,7 @@ static const char *const OUTCOME_FIELDS[PUBLISH_OUTCOMES] = {
     [PUBLISH_JOB_KEPT] = ",\"job\":\"kept\"",
     [PUBLISH_JOB_REPLACED] = ",\"job\":\"replaced\"",
     [PUBLISH_JOB_IN_FLIGHT] = ",\"job\":\"in_flight\"",
+    [PUBLISH_JOB_REPLACED_STARTED] = ",\"job\":\"replaced\",\"started\":true",
 };
 
 /* Writes the opening brace and the request's context, if any. */
@@ -386,7 +387,9 @@ reply_format_around(const struct request *request,
         break;
     case REPLY_ID:
         put_id_field(out, "\"id\":\"", &reply->id, "\"," SUCCESS);
-        if (reply->number != PUBLISH_STORED && reply->number < PUBLISH_OUTCOMES)
+        if (request->rpc.kind == RPC_SETTLE && request->settle.holds_queue)
+            bytes_put_text(out, reply->number != 0 ? ",\"held\":true" : ",\"held\":false");
+        else if (reply->number != PUBLISH_STORED && reply->number < PUBLISH_OUTCOMES)
             bytes_put_text(out, OUTCOME_FIELDS[reply->number]);
         break;
     case REPLY_SESSION:

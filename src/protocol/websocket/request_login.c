@@ -110,6 +110,7 @@ read_login(struct request_parser *p, struct login_fields *f, uint16_t *code)
     switch (f->role) {
     case ROLE_PUBLISHER:
         read_producer(p, f, code);
+        (void)field_bool(json_find(&p->object, "confirmstarted"), &f->confirms_started);
         return json_find(&p->object, "body") == NULL || publish_read(p, &source, &f->publish, code);
     case ROLE_SUBSCRIBER:
         if (f->type == QUEUE_DISTRIBUTE)

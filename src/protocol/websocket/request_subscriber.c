@@ -48,6 +48,9 @@ read_nack(struct request_parser *p,
     if (settle->has_retry && !field_integer(retry, 0, max_secs, &secs))
         code_add(code, FAILURE_RETRY);
     settle->retry_ms = (uint64_t)1000 * secs;
+    settle->holds_queue = read_flag(p, "hold", code);
+    if (settle->holds_queue && snooze == NULL)
+        code_add(code, FAILURE_RETRY);
     if (field_text(p, reason, LIMIT_BASE_FRAME_BYTES, &text))
         settle->reason = reason_new(text);
     else if (reason != NULL)

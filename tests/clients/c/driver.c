@@ -249,6 +249,8 @@ call_one(const char *verb, const char *name, struct event *e, struct holdfast_er
         return get_job(name, e, error);
     if (strcmp(verb, "cancel") == 0)
         return holdfast_cancel_job(client, queues[0], name, error);
+    if (strcmp(verb, "stop") == 0)
+        return holdfast_cancel_job_in_flight(client, queues[0], name, error);
     if (strcmp(verb, "at") == 0)
         return holdfast_reschedule_job(client, queues[0], name, deliver_at_ms(), error);
     if (strcmp(verb, "after") == 0)
@@ -286,6 +288,7 @@ confirm_cb(const struct holdfast_publish_result *result,
     event_put(&e, "id", result != NULL ? result->id : NULL);
     json_put_bool(&e.w, "duplicate", result != NULL && result->is_duplicate);
     event_put(&e, "job", result != NULL ? jobs[result->job] : NULL);
+    json_put_bool(&e.w, "started", result != NULL && result->had_started);
     event_print(&e);
     pending--;
 }
@@ -453,12 +456,14 @@ begins_with(const struct holdfast_message *m, const char *word)
     return slice_begins_with(slice_of(m->body, m->size), word);
 }
 
-/* Applies the words "snooze", "later" and "reject". Returns HOLDFAST_ACK for other messages. */
+/* Applies the words "snooze", "hold", "later" and "reject". Returns HOLDFAST_ACK for other messages. */
 static enum holdfast_verdict
 choose_verdict(struct holdfast_message *m)
 {
     if (begins_with(m, "snooze") && !is_gate_open())
         return holdfast_snooze(m, 3600, "busy");
+    if (begins_with(m, "hold") && !is_gate_open())
+        return holdfast_snooze_queue(m, 5, "busy");
     if (begins_with(m, "later") && m->deliveries == 1)
         return holdfast_retry_after(m, 2, NULL);
     return begins_with(m, "reject") ? holdfast_reject(m, m->body) : HOLDFAST_ACK;

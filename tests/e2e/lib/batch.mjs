@@ -67,6 +67,7 @@ export const confirms = (client) =>
   takeBatch(client, 2, (read) => {
     const code = read.integer(2);
     if (code === 1) return { id: read.id(), duplicate: true };
+    if (code === 6) return { id: read.id(), job: "replaced", started: true };
     const job = ["created", "kept", "replaced", "in_flight"][code - 2];
     if (job) return { id: read.id(), job };
     return code === 0 ? { id: read.id() } : { code, reason: String(read.bytes(read.integer(2))) };

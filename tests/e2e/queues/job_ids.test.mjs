@@ -52,7 +52,7 @@ test("holdfastctl keeps, replaces, reschedules and cancels a job until it is in 
   const { id, body } = await consumer.message();
   assert.equal(body, "three");
   assert.equal((await t.json("job show tool a")).state, "in_flight");
-  assert.deepEqual(await t.json("pub tool four --job-id a --replace"), { ...first, id, job: "in_flight" });
+  assert.deepEqual(await t.json("pub tool four --job-id a"), { ...first, id, job: "in_flight" });
   await t.refused(7, /already in flight/, "job cancel tool a");
   await consumer.ask({ id, ack: 1 });
   assert.equal((await t.json("pub tool five --job-id a")).job, "created");

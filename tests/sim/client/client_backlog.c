@@ -167,7 +167,8 @@ find_owner(const struct sim *s, const struct sim_node *n, uint32_t job, uint8_t 
         copy.queue = state_queue(replica_state(n->replica), q->number);
         number = get_u32(m->body->data);
         if (m->state != MESSAGE_WAITING)
-            outcome = PUBLISH_JOB_IN_FLIGHT;
+            outcome = replica_state(n->replica)->format_version >= 2 ? PUBLISH_JOB_REPLACED_STARTED
+                                                                     : PUBLISH_JOB_REPLACED;
         else if (!message_is_expired(&copy, replica_broker(n->replica)->clock.time_ms))
             outcome = PUBLISH_JOB_REPLACED;
     }

@@ -45,6 +45,15 @@ refuse_in_flight_cb(struct command *command)
                    "job '%s' is already in flight, so it was not changed", command->args[0]);
 }
 
+static void
+refuse_cancel_cb(struct command *command)
+{
+    command_refuse(
+        command, FAILURE_JOB_IN_FLIGHT,
+        "job '%s' is already in flight, so it was not changed: add --in-flight to stop it",
+        command->args[0]);
+}
+
 /* Writes a reply in which `field` has `value`. Omits the message of an absent job, and a ready time
  * of 0. */
 static void
@@ -58,8 +67,13 @@ put_job(struct command *command,
     json_put_string(&w, "queue", q->name);
     json_put_string(&w, "job", command->args[0]);
     json_put_string(&w, field, value);
+    bool is_stopped = job->state == JOB_IN_FLIGHT && command->options.is_in_flight;
+    if (is_stopped)
+        json_put_bool(&w, "started", true);
     bytes_printf(&command->text, "job %s in queue %s: %s", command->args[0], q->name,
-                 job->state == JOB_IN_FLIGHT ? "in flight" : value);
+                 is_stopped                    ? "cancelled in flight"
+                 : job->state == JOB_IN_FLIGHT ? "in flight"
+                                               : value);
     if (job->ready_ms != 0) {
         json_put_u64(&w, "ready_ms", job->ready_ms);
         bytes_printf(&command->text, ", due %s", command_time(job->ready_ms).text);
@@ -138,7 +152,7 @@ change_job(struct command *command, uint64_t at_ms)
     struct broker *b = command_broker(command);
     char text[FAILURE_TEXT_BYTES];
     uint8_t stored[JOB_STORED_BYTES];
-    struct job_change change = {.at_ms = at_ms};
+    struct job_change change = {.at_ms = at_ms, .cancels_in_flight = command->options.is_in_flight};
     const struct queue *q = read_job(command, stored, &change.job_id);
     if (q == NULL)
         return;
@@ -150,7 +164,9 @@ change_job(struct command *command, uint64_t at_ms)
         return;
     unsigned code = status == ST_OK ? change.code : FAILURE_NO_MEMORY;
     if (code == FAILURE_NO_JOB || code == FAILURE_JOB_IN_FLIGHT) {
-        command->then_cb = code == FAILURE_NO_JOB ? refuse_absent_cb : refuse_in_flight_cb;
+        command->then_cb = code == FAILURE_NO_JOB ? refuse_absent_cb
+                           : at_ms == 0           ? refuse_cancel_cb
+                                                  : refuse_in_flight_cb;
     } else if (code != 0) {
         command_refuse(command, code, "%s", failure_describe(code, &change.late, text));
         return;

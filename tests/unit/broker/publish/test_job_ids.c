@@ -323,7 +323,7 @@ consume_and_compare(uint8_t max)
         ck_assert_uint_eq(r.serials[i], model[job].serial);
         ck_assert_uint_le(model[job].at_ms, in_ms(0));
         ck_assert_uint_eq(change(job, 0, ""), FAILURE_JOB_IN_FLIGHT);
-        ck_assert_uint_eq(publish_job(job, 0, 0, true), PUBLISH_JOB_IN_FLIGHT);
+        ck_assert_uint_eq(publish_job(job, 0, 0, false), PUBLISH_JOB_IN_FLIGHT);
         bool fails = random_below(3) == 0;
         settle(&w, fails ? API_EXTEND : API_DELETE, r.handles[i]);
         model[job].serial *= fails;
