@@ -1,18 +1,43 @@
 // The audit log screen, which lists changes newest first. holdfast-audit(7) describes the events.
 import { runCommand } from "./api.js";
 import { h } from "./dom.js";
-import { count, date, splitName } from "./format.js";
+import { count, splitName, zonedDate } from "./format.js";
 import { buttonRow, button, filterField, head, table } from "./parts.js";
 import { TASK_KINDS } from "./tasks.js";
 import { refresh } from "./screen.js";
 
 const PAGE_SIZE = 50;
 const INITIAL_STRIDE = 200;
+const CLOCK_TOLERANCE = 1000;
+const LIST = new Intl.ListFormat("en-GB");
 // These details are omitted because the description of the action already includes them or does not need them.
-const OMITTED_DETAILS = ["task", "kind", "state", "count", "format_version", "role", "schedule", "exchange"];
+const OMITTED_DETAILS = [
+  "task",
+  "kind",
+  "state",
+  "count",
+  "format_version",
+  "role",
+  "schedule",
+  "exchange",
+  "previous",
+];
 
 const taskKind = ({ kind }) => TASK_KINDS[kind]?.toLowerCase() ?? kind;
 const TASK_OUTCOMES = { finished: "finished", cancelled: "stopped", failed: "could not finish" };
+
+/** Describes the change of a key. The events of earlier releases have no previous values. */
+function keyChange({ at_ms: at, details: { previous, expires_ms: expires } }) {
+  if (!previous) return "changed the key";
+  const { expires_ms: expiredBefore, allow, ...quotas } = previous;
+  const isOver = (time) => time > 0 && time <= at + CLOCK_TOLERANCE;
+  const others = [allow !== undefined && "permissions", Object.keys(quotas).length > 0 && "quotas"].filter(Boolean);
+  const changed = (parts) => `changed the ${LIST.format(parts)} of`;
+  if (expiredBefore === undefined)
+    return others.length > 0 ? `${changed(others)} the key` : "made no change to the key";
+  if (isOver(expires) === isOver(expiredBefore)) return `${changed(["expiry", ...others])} the key`;
+  return `${isOver(expires) ? "disabled" : "enabled"}${others.length > 0 ? `, and ${changed(others)},` : ""} the key`;
+}
 
 /** The description of each action. The name of the affected object is appended to it. */
 const ACTION_TEXTS = {
@@ -22,28 +47,34 @@ const ACTION_TEXTS = {
   "backlog.drop": (details) => `deleted ${count(details.count, "unreadable message")} from`,
   "backup.download": () => "downloaded a backup",
   "backup.expect": ({ secs }) => (secs ? "set the maximum age of backups" : "stopped expecting backups"),
+  "backup.record": () => "recorded a good backup",
   "cluster.add": ({ node }) => `added node ${node}`,
   "cluster.invite": ({ node }) => `invited node ${node}`,
   "cluster.remove": ({ node }) => `removed node ${node}`,
+  "cluster.step_down": ({ node }) => `asked node ${node} to hand over the leadership`,
   "cluster.step_time": () => "stepped cluster time forward",
   "cluster.format_version": (details) => `raised the format version to ${details.format_version}`,
+  "consumer.end": ({ session }) => `ended the consumer ${session} of`,
   "dlq.purge": (details) => `deleted ${count(details.count, "dead letter")} from`,
   "dlq.redrive": (details) => `redrove ${count(details.count, "dead letter")} from`,
   "key.create": () => "created the key",
   "key.delete": () => "revoked the key",
+  "key.export": () => "exported the secret of the key",
   "key.rotate": () => "rotated the secret of the key",
-  "key.set": () => "changed the quotas or permissions of the key",
+  "key.set": (_, event) => keyChange(event),
   "login.rotate": ({ role }) => `rotated the ${role} password of`,
   "metadata.set": () => "changed the tags or attributes of",
   "msg.delete": () => "deleted a message from",
   "msg.promote": () => "promoted a message in",
   "msg.purge": (details) => `deleted ${count(details.count, "message")} from`,
   "msg.read": () => "read messages of",
+  "msg.reschedule": () => "rescheduled a job in",
   "policy.apply": () => "applied a change of policies to",
   "policy.delete": () => "deleted the policy",
   "policy.set": () => "set the policy",
   "queue.create": () => "created the queue",
   "queue.delete": () => "deleted the queue",
+  "queue.fence": () => "changed the phase of the move of",
   "task.end": (details) => `${TASK_OUTCOMES[details.state]} a ${taskKind(details)} in`,
   "task.start": (details) => `started a ${taskKind(details)} in`,
   "schedule.create": ({ schedule }) => `created the schedule ${schedule} of`,
@@ -68,15 +99,32 @@ const ACTION_TEXTS = {
 };
 
 export const actor = ({ person, who, by }) => (person ? `${person} (${who})` : who) ?? by ?? "unknown user";
-export const describeAction = ({ action, details, name = "" }) =>
-  `${ACTION_TEXTS[action]?.(details) ?? action} ${details.exchange ? splitName(name)[1] : name}`;
 
-function describeDetails({ details, dropped_before: dropped }) {
-  const parts = Object.entries(details)
-    .filter(([name, value]) => value !== "" && !OMITTED_DETAILS.includes(name))
-    .map(([name, value]) =>
-      name.endsWith("_ms") ? `${name.replace(/_ms$/, "").replaceAll("_", " ")} ${date(value)}` : `${name} ${value}`,
-    );
+export function describeAction(event) {
+  const { action, details, name = "" } = event;
+  return `${ACTION_TEXTS[action]?.(details, event) ?? action} ${details.exchange ? splitName(name)[1] : name}`;
+}
+
+const source = ({ by, via, address }) => via && `${by} via ${via}${address ? ` from ${address}` : ""}`;
+const searchable = (text) => text.toLowerCase().replace(/\s+/g, " ").trim();
+
+function shownValue(name, value, absent) {
+  if (name.endsWith("_ms")) return value ? zonedDate(value) : "never";
+  return value === "" ? "none" : (value ?? absent);
+}
+
+function describeDetails({ action, details, dropped_before: dropped }) {
+  const { previous = {} } = details;
+  const absent = action.startsWith("key.") ? "auto" : "none";
+  const label = (name) => (name.endsWith("_ms") ? name.replace(/_ms$/, "").replaceAll("_", " ") : name);
+  const changes = Object.entries(previous).map(
+    ([name, old]) => `${label(name)} from ${shownValue(name, old)} to ${shownValue(name, details[name], absent)}`,
+  );
+  // The event of a changed key also repeats what has stayed the same.
+  const others = Object.entries(action === "key.set" && details.previous ? {} : details)
+    .filter(([name, value]) => value !== "" && !OMITTED_DETAILS.includes(name) && !Object.hasOwn(previous, name))
+    .map(([name, value]) => `${label(name)} ${shownValue(name, value)}`);
+  const parts = [...changes, ...others];
   if (dropped) parts.push(`${count(dropped, "earlier event")} of this type discarded`);
   return parts.join(" · ");
 }
@@ -93,7 +141,9 @@ async function readRange(after, upTo) {
   }
   return events.reverse().map((event) => ({
     ...event,
-    searchText: [actor(event), describeAction(event), describeDetails(event)].join(" ").toLowerCase(),
+    searchText: searchable(
+      [zonedDate(event.at_ms), actor(event), describeAction(event), describeDetails(event), source(event)].join(" "),
+    ),
   }));
 }
 
@@ -103,7 +153,7 @@ export function auditScreen() {
   let wanted = PAGE_SIZE;
   let match = "";
 
-  const matching = () => events.filter(({ searchText }) => searchText.includes(match.toLowerCase()));
+  const matching = () => events.filter(({ searchText }) => searchText.includes(searchable(match)));
 
   // The server reads the log only forwards, so this function steps back through it in ranges. The range doubles each
   // time, because most event numbers may belong to events that were discarded or that this key cannot view.
@@ -133,25 +183,21 @@ export function auditScreen() {
   const view = (rows) =>
     h(
       "div.column",
-      head(h("h1", "Audit"), filterField("User, queue or action", match, filter)),
+      head(h("h1", "Audit"), filterField("Time, user, action or source", match, filter)),
       table({
         label: "Audit",
         columns: [
-          { title: "Time", kind: "time mid", cell: (event) => date(event.at_ms) },
+          { title: "Time", kind: "time mid", cell: (event) => zonedDate(event.at_ms) },
           {
             title: "Event",
             cell: (event) => [
-              h("small.narrow", date(event.at_ms)),
+              h("small.narrow", zonedDate(event.at_ms)),
               h("b", actor(event)),
               ` ${describeAction(event)}`,
               h("small", describeDetails(event)),
             ],
           },
-          {
-            title: "Source",
-            kind: "time mid",
-            cell: ({ by, via, address }) => via && `${by} via ${via}${address ? ` from ${address}` : ""}`,
-          },
+          { title: "Source", kind: "time mid", cell: source },
         ],
         rows: rows.slice(0, wanted),
         key: (event) => event.number,

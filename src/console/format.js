@@ -10,6 +10,7 @@ const NUMBER = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const CLOCK = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 const DATE = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "short" });
 const DAY_OF_MONTH = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short" });
+const MOMENT = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "long" });
 const PERIOD = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "medium" });
 
 // The browser's clock may be wrong, so ages are calculated from cluster time.
@@ -26,6 +27,7 @@ export const clock = (time) => CLOCK.format(time);
 export const date = (time) => DATE.format(time);
 export const dayOfMonth = (time) => DAY_OF_MONTH.format(time);
 export const exactDate = (time) => PERIOD.format(time);
+export const zonedDate = (time) => MOMENT.format(time);
 export const period = (from, to) => PERIOD.formatRange(from, to);
 export const ago = (time) => (now() - time < 5 * SECOND ? "just now" : `${duration(now() - time)} ago`);
 export const capitalize = (text) => text.charAt(0).toUpperCase() + text.slice(1);

@@ -214,6 +214,11 @@ handle_cluster_step_down(struct command *command)
                                : "no other voter is connected and caught up");
         return;
     }
+    /* The transfer begins only after this event has been submitted. */
+    if (broker_is_leading(command_broker(command)))
+        (void)broker_audit_node(
+            command_broker(command),
+            &(struct node_event){.action = EVENT_STEP_DOWN, .node = n->config->node_id});
     log_event(LOG_INFO, "leader.step_down", "to=%llu cause=operator", (unsigned long long)to);
     uint64_t dropped = state_count_volatile(replica_state(n->replica));
     struct json_writer w = command_begin_json(command);

@@ -8,6 +8,7 @@
 #include "broker/core/events.h"
 #include "broker/core/internal.h"
 #include "broker/core/lifetime.h"
+#include "broker/core/outages.h"
 #include "broker/tenant/access.h"
 #include "filter/bindings.h"
 #include "queue/events.h"
@@ -19,6 +20,7 @@
 #include "queue/message/message_history.h"
 #include "queue/message/requeue.h"
 #include "queue/metadata_fields.h"
+#include "queue/policy.h"
 #include "queue/task.h"
 #include "queue/tenant/access.h"
 #include "queue/topic/subscription.h"
@@ -39,6 +41,9 @@
  * spans the two minutes for which holdfastctl notify may delay its first message. */
 #define BURST_MAX         12
 #define BURST_STEP_MS     2000
+
+/* The member of the details that has the old values of what an event changes. It comes last. */
+#define PREVIOUS "previous"
 
 /* An event under construction. */
 struct draft {
@@ -110,10 +115,24 @@ is_routine(const struct broker *b, const struct record_event *event)
            q->is_transient && q->schedules == NULL;
 }
 
+/* Drops the previous values if the details are too large with them. The marker cannot occur within a
+ * JSON string, where quotes are escaped. */
+static void
+shorten(struct bytes *details)
+{
+    static const char marker[] = ",\"" PREVIOUS "\":{";
+    const uint8_t *at = details->size > EVENT_DETAILS_BYTES
+                            ? memmem(details->data, details->size, marker, strlen(marker))
+                            : NULL;
+    if (at != NULL)
+        details->size = (size_t)(at - details->data);
+}
+
 static void
 finish(struct broker *b, struct draft *d)
 {
     struct record record;
+    shorten(&d->details);
     /* A cluster records a new action from the moment at which all its nodes know that action. */
     if (is_routine(b, &d->fields) ||
         !format_has(b->state->format_version, event_action_since(d->fields.action))) {
@@ -309,6 +328,24 @@ audit_deletion(struct broker *b, const struct queue *q)
     finish(b, &d);
 }
 
+/* Writes the member "previous" with the current values of the settings that `set` changes. */
+static void
+put_previous_settings(const struct broker *b,
+                      struct draft *d,
+                      const struct queue *q,
+                      const struct record_settings_set *set)
+{
+    uint64_t values[SETTING_COUNT];
+    memcpy(values, q->settings, sizeof values);
+    for (uint32_t i = 0; i < set->count; i++)
+        values[set->items[i].id] = set->items[i].value;
+    json_object_begin(&d->w, PREVIOUS);
+    for (enum setting_id id = 0; id < SETTING_COUNT; id++)
+        if (values[id] != q->settings[id])
+            put_setting(b, d, id, q->settings[id]);
+    json_object_end(&d->w);
+}
+
 /* If a setting appears twice, the last value takes effect and only that value is
  * recorded. */
 static void
@@ -323,6 +360,7 @@ audit_settings(struct broker *b, const struct queue *q, const struct record_sett
         if (count > 0)
             put_setting(b, &d, id, set->items[count - 1].value);
     }
+    put_previous_settings(b, &d, q, set);
     finish(b, &d);
 }
 
@@ -338,13 +376,30 @@ audit_login(struct broker *b, const struct queue *q, const struct record_login_s
 }
 
 static void
+put_previous_key(struct draft *d, const struct record_access *old, const struct record_access *key)
+{
+    json_object_begin(&d->w, PREVIOUS);
+    if (!slice_equal(old->rules, key->rules))
+        json_put_text(&d->w, "allow", old->rules);
+    for (enum quota_id id = 0; id < QUOTA_COUNT; id++)
+        if (quota_get(&old->quotas, id) != quota_get(&key->quotas, id))
+            quota_put_json(&d->w, quota_info(id)->name, quota_get(&old->quotas, id));
+    if (old->until_ms != key->until_ms && old->until_ms > d->fields.at_ms)
+        json_put_u64(&d->w, "old_until_ms", old->until_ms);
+    if (old->expires_ms != key->expires_ms)
+        json_put_u64(&d->w, "expires_ms", old->expires_ms);
+    json_object_end(&d->w);
+}
+
+static void
 audit_key(struct broker *b, const struct record_access *key, bool is_deleted)
 {
     struct draft d;
     if (is_deleted) {
         begin(b, &d, EVENT_KEY_DELETE, NULL);
     } else {
-        bool is_new = access_find(b->state, key->id) == NULL;
+        const struct stored_access *old = access_find(b->state, key->id);
+        bool is_new = old == NULL;
         begin(b, &d,
               is_new                               ? EVENT_KEY_CREATE
               : access_keeps_secret(b->state, key) ? EVENT_KEY_SET
@@ -356,6 +411,8 @@ audit_key(struct broker *b, const struct record_access *key, bool is_deleted)
                 quota_put_json(&d.w, quota_info(id)->name, quota_get(&key->quotas, id));
         put_unless_zero(&d, "old_until_ms", key->until_ms);
         put_unless_zero(&d, "expires_ms", key->expires_ms);
+        if (!is_new)
+            put_previous_key(&d, &old->fields, key);
     }
     d.fields.name = key->id;
     finish(b, &d);
@@ -418,10 +475,26 @@ audit_metadata(struct broker *b, const struct queue *q, struct slice map)
     finish(b, &d);
 }
 
+/* Writes the fields of f that differ from those of `other`, or all if that is NULL. */
+static void
+put_policy(struct draft *d, const struct record_policy *f, const struct record_policy *other)
+{
+    static const char *const scopes[] = {POLICY_SCOPE_NAMES};
+    bool is_host = f->kind == POLICY_OF_HOST;
+    if (!is_host && (other == NULL || !slice_equal(f->pattern, other->pattern)))
+        json_put_text(&d->w, "pattern", f->pattern);
+    if (!is_host && (other == NULL || f->apply_to != other->apply_to))
+        json_put_string(&d->w, "apply-to", scopes[f->apply_to]);
+    if (!is_host && (other == NULL || f->priority != other->priority))
+        json_put_i64(&d->w, "priority", f->priority);
+    if (other == NULL || !slice_equal(f->definition, other->definition))
+        json_put_text(&d->w, is_host ? "default_queue_type" : "definition", f->definition);
+}
+
 static void
 audit_policy(struct broker *b, const struct record_policy *f)
 {
-    static const char *const scopes[] = {POLICY_SCOPE_NAMES};
+    const struct stored_policy *old = policy_find(b->state, f->kind, f->host, f->name);
     static const enum event_action actions[2][2] = {{EVENT_POLICY_DELETE, EVENT_POLICY_SET},
                                                     {EVENT_HOST_DELETE, EVENT_HOST_SET}};
     const struct slice host = virtual_host_text(f->host);
@@ -433,13 +506,13 @@ audit_policy(struct broker *b, const struct record_policy *f)
         json_put_text(&d.w, "vhost", host);
     if (f->kind == POLICY_OF_OPERATOR)
         json_put_bool(&d.w, "operator", true);
-    if (is_set && !is_host) {
-        json_put_text(&d.w, "pattern", f->pattern);
-        json_put_string(&d.w, "apply-to", scopes[f->apply_to]);
-        json_put_i64(&d.w, "priority", f->priority);
-    }
     if (is_set)
-        json_put_text(&d.w, is_host ? "default_queue_type" : "definition", f->definition);
+        put_policy(&d, f, NULL);
+    if (is_set && old != NULL) {
+        json_object_begin(&d.w, PREVIOUS);
+        put_policy(&d, &old->fields, f);
+        json_object_end(&d.w);
+    }
     finish(b, &d);
 }
 
@@ -486,6 +559,21 @@ audit_record(struct broker *b, const struct record *record)
         audit_key(b, &record->access, record->type == RECORD_ACCESS_DELETE);
 }
 
+static void
+put_previous_times(struct draft *d,
+                   const struct schedule_fields *old,
+                   const struct schedule_fields *f)
+{
+    json_object_begin(&d->w, PREVIOUS);
+    if (old->definition.every_secs != f->definition.every_secs && old->definition.every_secs != 0)
+        json_put_u64(&d->w, "every_secs", old->definition.every_secs);
+    if (old->definition.every_secs == 0 && !slice_equal(old->definition.cron, f->definition.cron))
+        json_put_text(&d->w, "cron", old->definition.cron);
+    if (old->definition.every_secs == 0 && !slice_equal(old->definition.zone, f->definition.zone))
+        json_put_text(&d->w, "time_zone", old->definition.zone);
+    json_object_end(&d->w);
+}
+
 void
 audit_schedule(struct broker *b,
                const struct queue *q,
@@ -500,6 +588,8 @@ audit_schedule(struct broker *b,
         json_put_text(&d.w, "cron", f->definition.cron);
         json_put_text(&d.w, "time_zone", f->definition.zone);
     }
+    if (action == EVENT_SCHEDULE_SET && schedule_find(q, f->name) != NULL)
+        put_previous_times(&d, &schedule_find(q, f->name)->fields, f);
     finish(b, &d);
 }
 
@@ -721,6 +811,7 @@ broker_notify_leader(
     json_put_u64(&d.w, "term", term);
     json_put_string(&d.w, "reason", reason);
     json_put_u64(&d.w, "leaderless_ms", leaderless_ms);
+    put_unless_zero(&d, OUTAGE_DETAIL, outage_start_ms(b, leaderless_ms));
     finish(b, &d);
 }
 

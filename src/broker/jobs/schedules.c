@@ -507,8 +507,8 @@ schedules_change(struct broker *b,
                             : action == EVENT_SCHEDULE_PAUSE ? RECORD_SCHEDULE_PROGRESS
                                                              : RECORD_SCHEDULE_SET;
     batch_pin(b);
-    propose(b, q, type, f);
     audit_schedule(b, q, action, f);
+    propose(b, q, type, f);
     batch_unpin(b);
     lq->used_ms = b->clock.time_ms;
     set_timer(b, lq);

@@ -73,14 +73,16 @@ put_time(struct bytes *out, uint64_t ms)
 /* Appends NAME=VALUE. Strings keep their JSON escapes, so client-supplied text cannot
  * break an event into several lines. */
 static void
-put_member(struct bytes *out, const struct json_member *m)
+put_member(struct bytes *out, const char *prefix, const struct json_member *m)
 {
     size_t size = m->key.size;
     int64_t ms = 0;
     bool is_time = size > 3 && memcmp(m->key.data + size - 3, "_ms", 3) == 0 &&
-                   json_plain_integer(m->value, &ms) == ST_OK && ms >= 1000;
+                   json_plain_integer(m->value, &ms) == ST_OK && ms >= 1000 &&
+                   !slice_equal_text(m->key, "leaderless_ms");
     const char *quote = memchr(m->value.data, ' ', m->value.size) != NULL ? "\"" : "";
-    bytes_printf(out, " %.*s=", (int)(is_time ? size - 3 : size), (const char *)m->key.data);
+    bytes_printf(out, " %s%.*s=", prefix, (int)(is_time ? size - 3 : size),
+                 (const char *)m->key.data);
     if (is_time)
         put_time(out, (uint64_t)ms);
     else
@@ -100,17 +102,27 @@ put_line(struct bytes *out, struct json_object *event)
     bytes_put_slice(out, reply_text(event, "action"));
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
         if (json_find(event, names[i]) != NULL)
-            put_member(out, json_find(event, names[i]));
+            put_member(out, "", json_find(event, names[i]));
     if (json_find(event, "address") != NULL) {
         /* The details of an event about a node also have an address. */
         struct json_member client = *json_find(event, "address");
         client.key = slice_from_text("client_address");
-        put_member(out, &client);
+        put_member(out, "", &client);
     }
     const struct json_member *details = json_find(event, "details");
-    if (details != NULL && reply_parse(details->value, event))
+    if (details == NULL || !reply_parse(details->value, event))
+        return;
+    struct slice previous = {0};
+    for (size_t i = 0; i < event->count; i++) {
+        const struct json_member *m = &event->members[i];
+        if (m->type == JSON_OBJECT && slice_equal_text(m->key, "previous"))
+            previous = m->value;
+        else
+            put_member(out, "", m);
+    }
+    if (previous.size > 0 && reply_parse(previous, event))
         for (size_t i = 0; i < event->count; i++)
-            put_member(out, &event->members[i]);
+            put_member(out, "previous.", &event->members[i]);
 }
 
 static void

@@ -112,6 +112,29 @@ test("A1 the audit log records the lifecycle of a key and a subscription, withou
   assert.deepEqual(events("audit", "--after", String(first.number), "--count", "2"), [second, third]);
 });
 
+test("an event has the previous values, and each kind of change has an event", async () => {
+  ctl("key", "create", "billing", "--allow", "a:consume", "max-links=5");
+  ctl("queue", "create", "changed", "max-deliveries=7");
+  ctl("schedule", "create", "tick", "--queue", "changed", "--every", "1h", "--body", "x");
+  const start = String(events("audit").at(-1).number);
+  ctl("key", "set", "billing", "max-links=6", "--expires", "now");
+  ctl("key", "set", "billing", "--allow", "b:consume");
+  ctl("queue", "set", "changed", "max-deliveries=12");
+  ctl("schedule", "set", "tick", "--queue", "changed", "--every", "2h");
+  assert.deepEqual(
+    events("audit", "--after", start)
+      .filter(({ action }) => !action.endsWith(".download"))
+      .map(({ action, by, details }) => [action, by, details.previous]),
+    [
+      ["key.set", "user", { "max-links": 5, expires_ms: 0 }],
+      ["key.set", "user", { allow: "a:consume" }],
+      ["settings.set", "user", { "max-deliveries": 7 }],
+      ["schedule.set", "user", { every_secs: 3600 }],
+    ],
+  );
+  assert.match(lines("audit", "changed").join(), / max-deliveries=12 previous\.max-deliveries=7,/);
+});
+
 test("A1 a queue's administrator sees only that queue's events, and invalid queries are rejected", async () => {
   const admin = await cluster.admin();
   assert.deepEqual([...new Set((await admin.ask({ cmd: "audit" })).events.map((e) => e.name))], ["demo"]);
@@ -203,4 +226,11 @@ test("N1 notifications --follow neither loses nor repeats events during a failov
   const expected = [all, all, all.filter(({ action }) => action !== "cluster.leader")];
   await until(() => followed.every((seen, i) => seen.length >= expected[i].length));
   assert.deepEqual(followed, expected);
+});
+
+test("the audit log names who has asked the leader to step down", async () => {
+  const old = await cluster.waitLeader();
+  await until(() => cluster.ctl(old, "cluster", "step-down"));
+  const event = await until(() => events("audit").findLast(({ action }) => action === "cluster.step_down"));
+  assert.deepEqual([event.by, event.details], ["user", { node: old }]);
 });

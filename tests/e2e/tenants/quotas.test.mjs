@@ -106,8 +106,18 @@ test("key set validates its arguments, is audited, and changes nothing else", as
   );
   assert.deepEqual(
     [action, details],
-    ["key.set", { allow: "shop*:admin", "max-links": 0, "max-long-polls": "unlimited", "max-queues": 6 }],
+    [
+      "key.set",
+      {
+        allow: "shop*:admin",
+        "max-links": 0,
+        "max-long-polls": "unlimited",
+        "max-queues": 6,
+        previous: details.previous,
+      },
+    ],
   );
+  assert.equal(details.previous["max-long-polls"], "auto");
   await shop.ok("key/self");
   assert.equal(
     (await operator.ok("key/rotate", { name: "shop" })).limits,

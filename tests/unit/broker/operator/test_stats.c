@@ -765,6 +765,35 @@ START_TEST(version_1_stores_no_extremes_and_its_rows_stay_readable)
 }
 END_TEST
 
+START_TEST(an_outage_has_its_start_and_end_and_keeps_the_steps_around_it)
+{
+    static const struct {
+        uint64_t start_secs, secs;
+        const char *backlog;
+    } cases[] = {
+        {30, 240, "----------030"},
+        {180, 240, "---------0300"},
+        {180, 900, "-------03--00"},
+        {180, 30, "----------030"},
+    };
+    raise_version();
+    advance(1);
+    spike(3);
+    run_secs(cases[_i].start_secs);
+    uint64_t from_ms = w.b->clock.time_ms;
+    stop_for_secs(cases[_i].secs);
+    uint64_t to_ms = w.b->clock.time_ms;
+    run_secs(300 - (cases[_i].start_secs + cases[_i].secs) % 300);
+    read_hour();
+    ck_assert_str_eq(shown(SERIES_BACKLOG), cases[_i].backlog);
+    ck_assert_uint_eq(series.outage_count, cases[_i].secs >= 60);
+    for (uint32_t i = 0; i < series.outage_count; i++) {
+        ck_assert_uint_le(from_ms - series.outages[i].from_ms, OUTAGE_MARK_MS);
+        ck_assert_uint_le(to_ms - series.outages[i].to_ms, 1);
+    }
+}
+END_TEST
+
 START_TEST(a_failover_of_an_idle_cluster_is_no_outage)
 {
     if (_i == 1)
@@ -830,6 +859,7 @@ suite_stats(void)
     tcase_add_loop_test(tc, a_failover_lowers_the_consumers_only_if_they_stay_away, 0, 2);
     tcase_add_test(tc, a_pause_of_a_polling_consumer_lowers_the_consumers);
     tcase_add_test(tc, version_1_stores_no_extremes_and_its_rows_stay_readable);
+    tcase_add_loop_test(tc, an_outage_has_its_start_and_end_and_keeps_the_steps_around_it, 0, 4);
     tcase_add_loop_test(tc, a_failover_of_an_idle_cluster_is_no_outage, 0, 2);
     tcase_add_test(tc, an_idle_queue_and_the_recent_rows_of_an_old_one_are_cheap_to_read);
     suite_add_tcase(suite, tc);
