@@ -154,7 +154,8 @@ remember_past(const struct broker *b, const struct queue *q, struct policy_effec
     const uint64_t ttl_ms = effect->settings[SETTING_MESSAGE_TTL_MS];
     struct bytes map = {0};
     bytes_put_slice(&map, blob_slice(effect->metadata));
-    if (ttl_ms != q->settings[SETTING_MESSAGE_TTL_MS])
+    if (ttl_ms != q->settings[SETTING_MESSAGE_TTL_MS] &&
+        !metadata_has(metadata_slice(q->metadata), METADATA_AWAITS_POLICIES))
         earlier_ttl_add(q, ttl_ms, b->clock.time_ms, &map);
     note_dropping_policy(b, q, &map);
     blob_put(effect->metadata);
@@ -427,41 +428,51 @@ policies_warn(struct broker *b, const struct record_policy *f, struct bytes *out
     policy_free(now);
 }
 
-/* Returns true if `map` gives q a route that names an existing exchange or queue other than q. */
+/* Returns true if `map` gives q a route that names an existing exchange or queue other than q. If it
+ * names a missing one, stores that name in ret_missing. */
 static bool
-has_route_target(const struct queue *q, struct slice map)
+has_route_target(const struct queue *q, struct slice map, char ret_missing[STORED_NAME_BYTES + 1])
 {
-    char name[STORED_NAME_BYTES + 1];
+    char buffer[STORED_NAME_BYTES + 1];
     struct forward_target t;
-    const struct queue *target = NULL;
-    if (q->topic != NULL)
-        target = state_queue_by_name(q->state, metadata_attribute(map, METADATA_ALTERNATE_TOPIC));
-    else if (forward_target_get(q->name, map, &t) && !forward_target_is_by_key(&t))
-        target = state_queue_by_name(q->state, forward_target_name(&t, name));
+    struct slice name = slice_from_text("");
+    if (q->topic != NULL && metadata_has(map, METADATA_ALTERNATE_TOPIC))
+        name = metadata_attribute(map, METADATA_ALTERNATE_TOPIC);
+    else if (q->topic == NULL && forward_target_get(q->name, map, &t) &&
+             !forward_target_is_by_key(&t))
+        name = forward_target_name(&t, buffer);
+    const struct queue *target = state_queue_by_name(q->state, name);
+    if (target == NULL)
+        (void)snprintf(ret_missing, STORED_NAME_BYTES + 1, "%.*s", (int)name.size,
+                       (const char *)name.data);
     return target != NULL && target != q;
 }
 
 static bool
-takes_route(struct broker *b, const struct queue *q, struct policy_change change)
+takes_route(struct broker *b,
+            const struct queue *q,
+            struct policy_change change,
+            char ret_missing[STORED_NAME_BYTES + 1])
 {
     struct policy_effect effect;
     if (!plan(b, q, metadata_slice(q->metadata), change, &effect))
         return false;
     const struct slice map = blob_slice(effect.metadata);
-    const bool is_taken =
-        deletion_endangers_route(q, map) && (change.now == NULL || !has_route_target(q, map));
+    const bool is_taken = deletion_endangers_route(q, map) &&
+                          (change.now == NULL || !has_route_target(q, map, ret_missing));
     blob_put(effect.metadata);
     return is_taken;
 }
 
-const struct queue *
-policies_find_stranded(struct broker *b, const struct record_policy *f, uint64_t *ret_count)
+struct stranding
+policies_find_stranded(struct broker *b, const struct record_policy *f)
 {
     struct stored_policy *now = f->definition.size > 0 ? policy_new(f) : NULL;
     const struct policy_change change = {policy_find(b->state, f->kind, f->host, f->name), now};
     const uint64_t end_steps = work_turn_steps(b) + WORK_TURN_STEPS;
-    const struct queue *q = NULL, *found = NULL;
-    while (found == NULL && work_turn_steps(b) < end_steps &&
+    const struct queue *q = NULL;
+    struct stranding found = {.queue = NULL};
+    while (found.queue == NULL && work_turn_steps(b) < end_steps &&
            (q = policies_next_candidate(b->state, f->host, q)) != NULL) {
         work_charge(b, WORK_VISIT_STEPS);
         if (!(q->topic != NULL ? q->topic->routing.alternate.size > 0
@@ -469,9 +480,11 @@ policies_find_stranded(struct broker *b, const struct record_policy *f, uint64_t
             !is_in_host(q, f->host) ||
             !(policy_may_match(change.now, q) || policy_may_match(change.old, q)))
             continue;
-        *ret_count = senders_count_delayed_leaving(b->state, q);
-        found = *ret_count > 0 && takes_route(b, q, change) ? q : NULL;
+        found.count = senders_count_delayed_leaving(b->state, q);
+        found.may_affect_delayed |= found.count > 0;
+        found.queue = found.count > 0 && takes_route(b, q, change, found.missing) ? q : NULL;
     }
+    found.may_affect_delayed |= work_turn_steps(b) >= end_steps;
     policy_free(now);
     return found;
 }

@@ -49,11 +49,18 @@ policies_next_candidate(const struct state *s, struct slice host, const struct q
  * and warns too if that is not enough. */
 void policies_warn(struct broker *b, const struct record_policy *fields, struct bytes *out);
 
-/* Returns a delay queue or an exchange whose delayed messages policies_set() with these fields would
- * leave without their route, and stores their number in ret_count. A route to an existing target may
- * replace it, except in a deletion. Returns NULL if it finds none within one turn. */
-const struct queue *
-policies_find_stranded(struct broker *b, const struct record_policy *fields, uint64_t *ret_count);
+/* What a change of a policy does to the routes of delayed messages. */
+struct stranding {
+    const struct queue
+        *queue;     /* A delay queue or an exchange that would lose its route, or NULL. */
+    uint64_t count; /* The number of its delayed messages. */
+    char missing[STORED_NAME_BYTES + 1]; /* The target of its new route if that does not exist. */
+    bool may_affect_delayed; /* False if the policy matches no object that has delayed messages. */
+};
+
+/* Searches for one turn for delayed messages that policies_set() with these fields would leave without
+ * their route. A route to an existing target may replace it, except in a deletion. */
+struct stranding policies_find_stranded(struct broker *b, const struct record_policy *fields);
 
 /* Calls match_cb() for each object that the policy with these fields matches, whatever its priority.
  * Without a definition, that is the stored policy, which must exist. Takes one turn at most, and

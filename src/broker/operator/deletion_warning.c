@@ -5,6 +5,7 @@
 #include "broker/core/dead_letters.h"
 #include "queue/forward_fields.h"
 #include "queue/message/earlier_ttl.h"
+#include "queue/message/ledger.h"
 #include "queue/message/requeue.h"
 #include "queue/metadata.h"
 #include "queue/senders.h"
@@ -62,6 +63,26 @@ archive_warning(const struct queue *q, const uint64_t *values)
                : NULL;
 }
 
+static bool
+awaits_policies(const struct queue *q)
+{
+    return metadata_has(metadata_slice(q->metadata), METADATA_AWAITS_POLICIES);
+}
+
+/* Returns true if a shorter time to live may remove the pending messages of q. New metadata comes from
+ * policies_plan(), which lets them keep their own unless q is new. The first time to live of a new delay
+ * queue only forwards them. */
+static bool
+expires_pending(const struct queue *q, struct blob *metadata)
+{
+    if (metadata == q->metadata || earlier_ttl_is_extended(q))
+        return true;
+    return awaits_policies(q) &&
+           (q->settings[SETTING_MESSAGE_TTL_MS] != SETTING_NO_LIMIT || q->counts.in_flight > 0 ||
+            ledger_removed(q, REMOVED_ACKED) > 0 ||
+            !forward_target_get(q->name, metadata_slice(metadata), &(struct forward_target){0}));
+}
+
 static const char *
 limit_warning(const struct queue *q, const uint64_t *values, struct blob *metadata, uint64_t coming)
 {
@@ -74,9 +95,8 @@ limit_warning(const struct queue *q, const uint64_t *values, struct blob *metada
         return NULL;
     if (is_tightened(q, values, SETTING_RETENTION_SECS))
         return "the shorter retention-secs may delete pending messages";
-    /* New metadata comes from policies_plan(), which lets messages keep their own time to live. */
     if (values[SETTING_MESSAGE_TTL_MS] < q->settings[SETTING_MESSAGE_TTL_MS] &&
-        (metadata == q->metadata || earlier_ttl_is_extended(q)))
+        expires_pending(q, metadata))
         return "the shorter message-ttl-ms may remove pending messages";
     if (starts_dropping(q, values, coming))
         return "with on-overflow=drop-head, the length limit may remove pending messages";
@@ -93,7 +113,7 @@ compare_rules(const struct queue *q, const struct queue *changed)
         return "pending messages that reach the delivery limit will be deleted";
     if (deletes(changed, DEAD_NACK) && !deletes(q, DEAD_NACK))
         return "pending messages that a consumer rejects will be deleted";
-    if (values[SETTING_MESSAGE_TTL_MS] < q->settings[SETTING_MESSAGE_TTL_MS])
+    if (values[SETTING_MESSAGE_TTL_MS] < q->settings[SETTING_MESSAGE_TTL_MS] && !awaits_policies(q))
         return "pending messages keep their time to live, and later ones expire sooner once those "
                "are gone";
     return NULL;

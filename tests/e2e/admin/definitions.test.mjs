@@ -500,6 +500,74 @@ test("--prune leaves temporary queues and does not lock the operator out", async
   assert.match(await apply(file, "--prune"), new RegExp(`delete key ${own.id}`));
 });
 
+/** Returns RabbitMQ's definitions of the queues NAME and NAME-retry, and a policy for each [NAME, TTL, TARGET]. */
+const delayQueues = (...all) => ({
+  vhosts: [{ name: "/" }],
+  queues: all.flatMap(([name]) => [name, `${name}-retry`]).map((name) => ({ name, vhost: "/" })),
+  policies: all.map(([name, ttl, target = name]) => ({
+    name,
+    vhost: "/",
+    pattern: `^${name}-retry$`,
+    definition: { "message-ttl": ttl, "dead-letter-exchange": "", "dead-letter-routing-key": target },
+  })),
+});
+
+async function removeDelayQueues(original, ...names) {
+  for (const name of names) for (const queue of [`${name}-retry`, name]) ctl(`queue delete ${queue} --yes`);
+  await apply(original, "--prune");
+}
+
+test("a second run completes a delay queue, wherever the first was interrupted", async () => {
+  const original = await exported();
+  // The second kind of policy is not stored early, because it has no other key.
+  const plain = delayQueues(["mail", 1]);
+  const onlyTtl = structuredClone(plain);
+  onlyTtl.queues[1].arguments = { "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "mail" };
+  onlyTtl.policies[0].definition = { "message-ttl": 1 };
+  for (const [file, ...args] of [[plain], [onlyTtl], [plain, "--startup"]])
+    for (let last = 1, isComplete = false; !isComplete; last++) {
+      let batches = 0;
+      isComplete = (await applyWithHook(file, () => ++batches === last && "lose", "--reconnect", "0")).code === 0;
+      const early = "mail-retry" in (await exported()).queues ? 1 : 0;
+      if (early) ctl("pub first --queue mail-retry");
+      assert.doesNotMatch(await ok(definitions("apply", write(file), ...args)), /skip/);
+      assert.equal(await apply(file), "no changes\n");
+      ctl("pub second --queue mail-retry");
+      await until(() => ctl("queue show mail").messages === early + 1);
+
+      // The queue is no longer new, so a later time to live spares its messages.
+      const expiring = { name: "short", vhost: "/", pattern: "^mail$", definition: { "message-ttl": 1 } };
+      const { err } = await definitions("diff", write({ ...file, policies: [expiring] }));
+      assert.match(err, /in mail, pending messages keep their time to live/);
+      await removeDelayQueues(original, "mail");
+    }
+});
+
+test("a wrong route for delayed messages is refused before any change, unless the file creates its target", async () => {
+  const original = await exported();
+  await apply(delayQueues(["billing", 600000]));
+  ctl("pub job --queue billing-retry");
+  const mistyped = delayQueues(["alerts", 1], ["billing", 600000, "biling"]);
+  await refused(mistyped, /cannot store the policy, because billing-retry would lose its dead-letter route/);
+  assert.equal((await definitions("diff", write(mistyped))).code, (await definitions("apply", write(mistyped))).code);
+  await apply(delayQueues(["billing", 600000, "mail"], ["mail", 1]));
+  await removeDelayQueues(original, "billing", "mail");
+});
+
+test("a run that is refused later prints what it has stored, and the corrected file completes it", async () => {
+  const original = await exported();
+  await apply(delayQueues(["billing", 600000]));
+  const steps = [() => ctl("pub late --queue billing-retry")];
+  const first = await applyWithHook(delayQueues(["billing", 600000, "biling"], ["mail", 1]), () => steps.shift()?.());
+  assert.match(first.err, /cannot store the policy.*partly applied/s);
+  assert.match(first.out, /create policy mail of \/\n( {2}.*\n)* {2}definition: .*dead-letter-routing-key/);
+  assert.doesNotMatch(first.out, /message-ttl|billing/);
+  ctl("pub first --queue mail-retry");
+  assert.match(await apply(delayQueues(["billing", 600000], ["mail", 1])), /change policy mail.*message-ttl/s);
+  await until(() => ctl("queue show mail").messages === 1);
+  await removeDelayQueues(original, "billing", "mail");
+});
+
 test("a large file survives an interruption, a lost reply and a failover", async () => {
   const original = await exported();
   const file = structuredClone(original);

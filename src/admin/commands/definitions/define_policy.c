@@ -147,26 +147,30 @@ warn_of_combination(struct item *item, const struct record_policy *f)
 }
 
 /* Checks that the change takes no route from delayed messages. A dry run does not see the file's earlier
- * changes, which may replace that route, so it checks only a first deletion. Otherwise it only warns,
- * so that a starting node skips the change. */
+ * changes. It therefore omits the check after one that may replace the route, and lets holdfastctl judge
+ * a missing target. */
 static bool
 check_delayed(struct item *item, const struct record_policy *f)
 {
     const bool is_deletion = f->definition.size == 0;
-    uint64_t count;
-    if (f->kind == POLICY_OF_HOST ||
-        (item->is_dry_run && (!is_deletion || item_tally(item, TALLY_EFFECTS, 0) > 0)))
+    if (f->kind == POLICY_OF_HOST || item_tally(item, TALLY_REROUTES, 0) > 0)
         return true;
-    const struct queue *q = policies_find_stranded(item->broker, f, &count);
-    return q == NULL ||
-           item_fail(item, EXIT_REFUSED,
-                     "cannot %s the policy, because %s would lose its %s, and %" PRIu64
-                     " message%s in a delayed exchange or delay queue may need it: keep the route "
-                     "in the file, or first create, bind and apply its replacement. "
-                     "'policy %s' omits this check",
-                     is_deletion ? "delete" : "store", q->name,
-                     q->topic != NULL ? "alternate exchange" : "dead-letter route", count,
-                     plural(count), is_deletion ? "delete" : "set");
+    const struct stranding s = policies_find_stranded(item->broker, f);
+    (void)item_tally(item, TALLY_REROUTES, s.may_affect_delayed);
+    if (s.queue == NULL)
+        return true;
+    bytes_printf(&item->refusal,
+                 "cannot %s the policy, because %s would lose its %s, and %" PRIu64
+                 " message%s in a delayed exchange or delay queue may need it: keep the route "
+                 "in the file, or first create, bind and apply its replacement. "
+                 "'policy %s' omits this check",
+                 is_deletion ? "delete" : "store", s.queue->name,
+                 s.queue->topic != NULL ? "alternate exchange" : "dead-letter route", s.count,
+                 plural(s.count), is_deletion ? "delete" : "set");
+    bytes_put_text(&item->unless, s.missing);
+    return (item->is_dry_run && !is_deletion) ||
+           item_fail(item, EXIT_REFUSED, "%.*s", (int)item->refusal.size,
+                     (const char *)item->refusal.data);
 }
 
 static bool
@@ -202,25 +206,41 @@ removes_messages(const struct json_node *definition, const char *key)
     return strcmp(key, "message-ttl") == 0 || strcmp(key, "expires") == 0;
 }
 
+static void
+compare(struct item *item, const struct stored_policy *old, const struct record_policy *f)
+{
+    char priorities[2][PRIORITY_BYTES];
+    struct field from[5] = {{0}}, to[5];
+    if (old != NULL)
+        get_fields(&old->fields, priorities[0], from);
+    get_fields(f, priorities[1], to);
+    item_compare_fields(item, from, to);
+}
+
 /* Implements "early" in sections.c. The item is unchanged if the policy must wait for its own stage. */
 static bool
 store_early(struct item *item, struct record_policy f, const struct json_node *definition)
 {
     struct bytes text = {0};
     struct json_writer w;
-    bool has_match = false;
+    bool has_match = false, has_omission = false;
     if (!command_admit_policy(item->command, &f, definition))
         return false;
     json_write_begin(&w, &text);
     json_object_begin(&w, NULL);
     for (uint32_t i = 0; i < definition->count; i++)
-        if (!removes_messages(definition, definition->children[i].key))
+        if (removes_messages(definition, definition->children[i].key))
+            has_omission = true;
+        else
             json_put_tree(&w, definition->children[i].key, &definition->children[i]);
     json_object_end(&w);
     f.definition = slice_of(text.data, text.size);
     item->is_changed = item->is_new && !slice_equal_text(f.definition, "{}") &&
                        policies_visit_matches(item->broker, &f, note_match_cb, &has_match) &&
                        !has_match;
+    if (item->is_changed)
+        compare(item, NULL, &f);
+    item->is_unfinished = item->is_changed && has_omission;
     bool is_done = !item->is_changed || item_check_code(item, policies_set(item->broker, &f));
     bytes_fini(&text);
     return is_done;
@@ -242,8 +262,6 @@ define_policy(struct item *item, struct record_policy *f, struct bytes *storage)
     const struct policy_input in = {text_of(item, "pattern"), text_of(item, "apply-to"),
                                     text_of(item, "priority"),
                                     json_tree_get(item->definition, "definition")};
-    char priorities[2][PRIORITY_BYTES];
-    struct field from[5] = {{0}}, to[5];
     if (!item_check_members(item, item->definition, members))
         return false;
     if (json_tree_get(item->definition, "pattern")->type != JSON_STRING)
@@ -253,12 +271,11 @@ define_policy(struct item *item, struct record_policy *f, struct bytes *storage)
     if (item->is_foreign) /* holdfastctl lists these keys as skips. */
         bytes_clear(&item->note);
     const struct stored_policy *old = find_old(item, f);
-    if (old != NULL)
-        get_fields(&old->fields, priorities[0], from);
-    get_fields(f, priorities[1], to);
-    item_compare_fields(item, from, to);
-    return item->is_early && !item->is_dry_run ? store_early(item, *f, in.definition)
-                                               : store(item, f, in.definition);
+    if (item->is_early && !item->is_dry_run)
+        return store_early(item, *f, in.definition);
+    item->is_new |= item->is_created;
+    compare(item, item->is_created ? NULL : old, f);
+    return store(item, f, in.definition);
 }
 
 /* Reads the member "name", which has the spelling for a new host. A stored host keeps its own. */

@@ -5,6 +5,7 @@
 #include "admin/commands/setting_notes.h"
 #include "admin/commands/settings.h"
 #include "base/text/plural.h"
+#include "broker/core/changes.h"
 #include "broker/core/dead_letters.h"
 #include "broker/lifecycle/declare.h"
 #include "broker/lifecycle/policies.h"
@@ -15,6 +16,7 @@
 #include "diagnostics/declared.h"
 #include "node/parts.h"
 #include "queue/forward_fields.h"
+#include "queue/metadata.h"
 #include "queue/name_defaults.h"
 #include "queue/senders.h"
 
@@ -599,17 +601,27 @@ change(struct item *item, struct queue_plan *plan)
             (item_check_open(item, plan->old) && (item->is_dry_run || store(item, plan))));
 }
 
-/* Implements "created" in sections.c, in the same way as `queue set`. */
-static bool
-forget_earlier_ttl(struct item *item, struct queue_plan *plan)
+/* Implements "early" in sections.c. Only a queue with a declaration can have a policy. */
+static void
+await_policies(const struct item *item, struct queue_plan *plan)
 {
-    const struct queue *q = plan->old;
-    if (!item->is_created || item->is_dry_run || q == NULL || q->earlier_ttl_until_ms == 0)
-        return true;
-    plan->changes.count = 0;
-    add_setting(&plan->changes, SETTING_MESSAGE_TTL_MS, q->settings[SETTING_MESSAGE_TTL_MS]);
-    return caller_require(item->command, ACCESS_ADMIN, q->name) && item_check_open(item, q) &&
-           store_settings(item, plan);
+    const struct metadata_entry mark = {
+        METADATA_ATTRIBUTE, slice_from_text(METADATA_AWAITS_POLICIES), slice_from_text("true")};
+    if (item->is_early && item->is_new && plan->declaration.size > 0)
+        metadata_edit(&plan->declaration, &mark, false);
+}
+
+/* Implements "created" and "unfinished" in sections.c. A caller that could not have created the queue
+ * leaves it to another run. */
+static void
+finish_creation(struct item *item, const char *stored)
+{
+    const struct queue *q = state_queue_by_name(item->state, slice_from_text(stored));
+    item->is_unfinished = q != NULL && !queue_is_frozen(q) &&
+                          metadata_has(metadata_slice(q->metadata), METADATA_AWAITS_POLICIES) &&
+                          caller_has(item->command, ACCESS_ADMIN, stored);
+    if (item->is_unfinished && item->is_created && !item->is_dry_run)
+        broker_metadata_set_attribute(item->broker, q, METADATA_AWAITS_POLICIES, slice_of(NULL, 0));
 }
 
 /* `noun` is KIND_QUEUE or KIND_TOPIC. */
@@ -634,11 +646,17 @@ define(struct item *item, enum queue_kind noun)
     bool is_done = item_read(item, command_kind_name(noun), "create", members) &&
                    caller_require(item->command, ACCESS_TO_SEE, stored) &&
                    read_owner(item, &plan) &&
-                   item_read_declaration(item, stored, plan.old, &plan.declaration) &&
-                   change(item, &plan) && forget_earlier_ttl(item, &plan);
+                   item_read_declaration(item, stored, plan.old, &plan.declaration);
+    if (is_done)
+        await_policies(item, &plan);
+    is_done = is_done && change(item, &plan);
+    if (is_done)
+        finish_creation(item, stored);
     if (is_done && item->is_changed && plan.old != NULL && noun == KIND_QUEUE &&
-        (item_has_messages(item, plan.old) || queue_forwards(plan.old)))
+        (item_has_messages(item, plan.old) || queue_forwards(plan.old))) {
         (void)item_tally(item, TALLY_EFFECTS, 1);
+        (void)item_tally(item, TALLY_REROUTES, 1);
+    }
     bytes_fini(&plan.declaration);
     bytes_fini(&plan.tag_changes);
     bytes_fini(&plan.metadata);

@@ -20,6 +20,7 @@ enum tally_id {
     TALLY_KEYS,
     TALLY_SIBLINGS, /* The objects with the same parent as the current item. */
     TALLY_EFFECTS,  /* The changes of policies, and of queues that have messages or forward them. */
+    TALLY_REROUTES, /* Those of them that may affect the route of a delayed message. */
     TALLY_COUNT
 };
 
@@ -52,13 +53,16 @@ struct item {
     const char *warning;   /* A static text if a starting node must skip the change, or NULL. */
     struct bytes policy_warning; /* Has the same meaning, for a text that names queues. */
     struct bytes id;             /* The name of a binding's row. */
+    struct bytes refusal;        /* See "refusal" in sections.c. */
+    struct bytes unless;         /* See "unless" in sections.c. */
     struct bytes ignored;        /* Says which arguments of a foreign item have no effect. */
     bool affects_messages;       /* True if one of them would change what happens to messages. */
     bool is_new;
     bool is_changed;
-    bool is_withheld;  /* True if the key is only compared, even in a real run. */
-    bool is_operator;  /* See "operator" in sections.c. */
-    uint32_t bindings; /* See "bindings" in sections.c. */
+    bool is_withheld;   /* True if the key is only compared, even in a real run. */
+    bool is_operator;   /* See "operator" in sections.c. */
+    bool is_unfinished; /* See "unfinished" in sections.c. */
+    uint32_t bindings;  /* See "bindings" in sections.c. */
 };
 
 /* One kind of object, which has one section of the file. */

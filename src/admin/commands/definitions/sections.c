@@ -13,9 +13,13 @@
  * of subscriptions that its queue has after adding only this one. A key with "startup" is not stored
  * if that may undo a revocation, and its result then has "warning".
  *
+ * In a dry run, a policy has "refusal" if the real run will fail with that text, "unless" the file
+ * creates the queue or topic of that name.
+ *
  * Two members give new queues their policies from the first message on (decision "definitions"). A
  * policy with "early" is stored only if it is new and matches no object, and without the keys that
- * remove waiting messages. A queue with "created" applies its time to live to all of its messages. */
+ * remove waiting messages. A new queue with "early" gets METADATA_AWAITS_POLICIES. Its results have
+ * "unfinished" until it is sent with "created", which removes that attribute. */
 #include "admin/command.h"
 #include "admin/commands/definitions/item.h"
 #include "admin/commands/key_change.h"
@@ -94,6 +98,12 @@ item_done_cb(void *ctx, struct command *command)
         json_put_text(w, "warning", slice_of(item->policy_warning.data, item->policy_warning.size));
     if (item->id.size > 0)
         json_put_text(w, "id", slice_of(item->id.data, item->id.size));
+    if (item->refusal.size > 0)
+        json_put_text(w, "refusal", slice_of(item->refusal.data, item->refusal.size));
+    if (item->unless.size > 0)
+        json_put_text(w, "unless", slice_of(item->unless.data, item->unless.size));
+    if (item->is_unfinished)
+        json_put_bool(w, "unfinished", true);
     if (item->ignored.size > 0)
         json_put_text(w, "ignored", slice_of(item->ignored.data, item->ignored.size));
     if (item->affects_messages)
@@ -101,6 +111,8 @@ item_done_cb(void *ctx, struct command *command)
     bytes_fini(&item->note);
     bytes_fini(&item->policy_warning);
     bytes_fini(&item->id);
+    bytes_fini(&item->refusal);
+    bytes_fini(&item->unless);
     bytes_fini(&item->ignored);
     if (item->bindings > 0)
         json_put_u64(w, "bindings", item->bindings);

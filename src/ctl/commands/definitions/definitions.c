@@ -33,6 +33,7 @@ struct run {
     bool has_operator;       /* True if the file leaves a usable key with admin on all names. */
     bool has_changed_keys;
     bool has_changed_policies;
+    bool has_withheld_policies;
     bool has_new_queues; /* True if the file creates a queue or topic. */
     bool may_delete;     /* True if a change may delete messages. */
     enum ctl_exit code;  /* The exit code of the first error. */
@@ -127,6 +128,21 @@ report_change(struct run *r, const struct definition *d, const struct json_node 
             put_value(&r->report, ": ", json_tree_get(c, "from"));
         put_value(&r->report, json_tree_has(c, "from") ? " -> " : ": ", json_tree_get(c, "to"));
         bytes_put_u8(&r->report, '\n');
+    }
+}
+
+/* Reports the policies that the run has stored only in part. */
+static void
+report_unfinished(struct run *r)
+{
+    for (struct definition *d = r->file.items; d < r->file.items + r->file.count; d++) {
+        struct json_tree_error error;
+        struct json_node result = {.count = 0};
+        if (d->partial.size > 0 && !d->is_reported &&
+            json_tree_parse(slice_of(d->partial.data, d->partial.size), DEFINITIONS_VALUES_MAX,
+                            &result, &error) == ST_OK)
+            report_change(r, d, &result);
+        json_tree_fini(&result);
     }
 }
 
@@ -378,6 +394,7 @@ withhold(struct run *r, struct definition *d, const char *warning)
                  SKIP_IS_HARMLESS, d->section->noun, 0, d->node->key,
                  d->section->has_parents ? " of " : "", d->parent, 0, warning, 0);
     d->is_withheld = true;
+    r->has_withheld_policies |= d->section->stage == STAGE_POLICIES;
 }
 
 /* Names the object in each line, because the notes of many objects follow each other. */
@@ -406,6 +423,13 @@ result_cb(const struct definitions_pass *pass, struct definition *d, const struc
                 "%s", json_tree_get(failure, "error")->text);
         return pass->is_dry_run && r->error_count < ERRORS_MAX;
     }
+    const char *unless = json_tree_get(result, "unless")->text;
+    if (json_tree_has(result, "refusal") && !r->o->is_startup &&
+        !definitions_mention(&r->file, unless)) {
+        fail_at(r, d, NULL, CTL_REFUSED, "%s", json_tree_get(result, "refusal")->text);
+        return r->error_count < ERRORS_MAX;
+    }
+    d->is_unfinished = is_true(result, "unfinished");
     if (pass->is_dry_run)
         print_notes(r, d, slice_from_text(json_tree_get(result, "note")->text));
     /* The leader also withholds a key that was revoked after the dry run. */
@@ -431,7 +455,9 @@ result_cb(const struct definitions_pass *pass, struct definition *d, const struc
     d->bindings = (uint32_t)strtoul(json_tree_get(result, "bindings")->text, NULL, 10);
     r->has_changed_keys |= d->section->has_secrets;
     r->has_changed_policies |= d->section->stage == STAGE_POLICIES;
-    if (pass->is_dry_run == r->is_diff && !d->is_reported) {
+    if (d->is_unfinished && d->section->stage == STAGE_POLICIES) {
+        json_tree_print(result, false, &d->partial);
+    } else if (pass->is_dry_run == r->is_diff && !d->is_reported) {
         d->is_reported = true;
         report_change(r, d, result);
     }
@@ -588,12 +614,15 @@ static void
 store(struct run *r, enum stage stage)
 {
     bool is_early = stage == STAGE_EARLY_POLICIES && r->has_new_queues;
-    r->file.pass_flag = is_early ? "early" : NULL;
     for (size_t i = 0; i < r->file.count; i++) {
         struct definition *d = &r->file.items[i];
         bool is_due = is_early ? d->stage == STAGE_POLICIES && d->is_new : d->stage == stage;
         d->is_selected = (d->is_changed || d->section->has_secrets) && !d->is_withheld && is_due &&
                          !is_own_key(r, d);
+        if (d->section->stage == STAGE_POLICIES)
+            d->flag = is_early ? "early" : d->is_unfinished ? "created" : NULL;
+        else if (d->section->stage == STAGE_QUEUES)
+            d->flag = r->has_changed_policies ? "early" : NULL;
     }
     run_pass(r, &r->file, false);
     if (stage == STAGE_CYCLES) /* All targets exist only now. */
@@ -607,22 +636,22 @@ apply(struct run *r)
         store(r, stage);
     run_pass(r, &r->live, false);
     /* Takes over the schedules of changed keys, restores the file's routes after --unbind, and
-     * restores the file's settings where a policy has replaced them. The first messages of a new
-     * queue get its policy's time to live. */
-    r->file.pass_flag = r->has_changed_policies ? "created" : NULL;
+     * restores the file's settings where a policy has replaced them. Also finishes the new queues.
+     * Those of an earlier run may still need a policy that a node's start has skipped. */
     for (size_t i = 0; i < r->file.count; i++) {
         struct definition *d = &r->file.items[i];
-        bool follows_policies =
-            json_tree_has(d->node, "settings") || (d->is_new && d->section->stage == STAGE_QUEUES);
+        d->flag = d->is_unfinished && (d->is_new || !r->has_withheld_policies) ? "created" : NULL;
         d->is_selected =
-            !d->is_withheld && ((r->has_changed_keys && definition_references(d).count > 0) ||
-                                (r->has_changed_policies && follows_policies));
+            !d->is_withheld &&
+            ((r->has_changed_keys && definition_references(d).count > 0) ||
+             (r->has_changed_policies && json_tree_has(d->node, "settings")) || d->flag != NULL);
     }
     run_pass(r, &r->file, false);
     /* The caller's key comes last, because the dry run has assumed its old permissions. */
     for (size_t i = 0; i < r->file.count; i++)
         r->file.items[i].is_selected = is_own_key(r, &r->file.items[i]);
     run_pass(r, &r->file, false);
+    report_unfinished(r);
     if (r->code != CTL_DONE)
         ctl_note(r->o, "the file may be partly applied: remove the cause and repeat the command");
 }

@@ -191,6 +191,18 @@ definitions_find_queue(const struct definitions *file, const char *stored)
     return owner != NULL ? owner : member_or_null(queues, stored);
 }
 
+bool
+definitions_mention(const struct definitions *file, const char *stored)
+{
+    for (size_t i = 0; i < file->count; i++) {
+        const struct references r = definition_references(&file->items[i]);
+        for (size_t n = 0; n < r.count; n++)
+            if (strcmp(r.names[n], stored) == 0)
+                return true;
+    }
+    return definitions_find_queue(file, stored) != NULL;
+}
+
 enum stage
 definition_stage(const struct definitions *file, const struct definition *d, bool is_new)
 {
@@ -298,6 +310,7 @@ definitions_fini(struct definitions *file)
     for (size_t i = 0; i < file->count; i++) {
         mem_free_secret(file->items[i].secret);
         mem_free(file->items[i].id);
+        bytes_fini(&file->items[i].partial);
     }
     bytes_fini(&file->skipped);
     mem_free(file->items);
@@ -356,8 +369,8 @@ definition_put_item(const struct definitions *file,
             json_put_bool(w, "foreign", true);
         if (file->is_startup)
             json_put_bool(w, "startup", true);
-        if (file->pass_flag != NULL && d->is_new)
-            json_put_bool(w, file->pass_flag, true);
+        if (d->flag != NULL)
+            json_put_bool(w, d->flag, true);
     } else if (d->section->is_list) {
         json_put_tree(w, "exported", json_tree_get(d->node, "definition"));
     }

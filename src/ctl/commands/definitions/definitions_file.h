@@ -60,10 +60,13 @@ struct definition {
     /* The state of a diff or apply. */
     uint32_t bindings; /* The leader's "bindings" for a new subscription, otherwise 0. */
     char *id;          /* The leader's name for an object of a list. Owned, or NULL. */
-    enum stage stage;  /* Valid if is_changed is set. */
+    const char *flag;  /* "early" or "created" if the object is sent with that member, or NULL. */
+    struct bytes partial; /* The result of a pass that has stored a part of a policy, as JSON. */
+    enum stage stage;     /* Valid if is_changed is set. */
     bool is_selected;
     bool is_changed;
-    bool is_new; /* True if the object did not exist in the dry run. */
+    bool is_new;        /* True if the object did not exist in the dry run. */
+    bool is_unfinished; /* True if its last result had "unfinished". */
     bool is_reported;
     bool is_reinstated; /* True if the key's secret may be one that was revoked. */
     bool is_withheld;   /* True if a node's start leaves the object as it is. */
@@ -76,8 +79,6 @@ struct definitions {
     size_t count;
     bool is_foreign; /* True if RabbitMQ has exported the file. */
     bool is_startup; /* True if a node applies the file at its start. */
-    /* "early" or "created" if new objects are sent with that member, or NULL. */
-    const char *pass_flag;
     /* For each part of the file that is not applied, a byte with its enum skip_effect, and three C
      * strings: kind, name and reason. */
     struct bytes skipped;
@@ -100,6 +101,9 @@ const struct json_node *definitions_find(const struct definitions *file,
 /* Returns the queue or topic with this stored name, or NULL. For the dead-letter queue of a
  * dedicated queue, returns the dedicated queue. */
 const struct json_node *definitions_find_queue(const struct definitions *file, const char *stored);
+
+/* Returns true if the file defines the queue or topic with this stored name, or refers to it. */
+bool definitions_mention(const struct definitions *file, const char *stored);
 
 /* Returns the item with this name in a section without parents, or NULL. */
 struct definition *
