@@ -39,7 +39,7 @@ export function decodeBatch(batch) {
   function confirm() {
     const code = number(2);
     if (code === 1) return { ...reply(0), id: id(), duplicate: true };
-    if (code >= 2 && code <= 5) return { ...reply(0), id: id() }; // The result of a job id.
+    if (code >= 2 && code <= 6) return { ...reply(0), id: id() }; // The result of a job id.
     return code ? { ...reply(code), reason: String(take(number(2))) } : { ...reply(code), id: id() };
   }
 

@@ -53,8 +53,11 @@ const (
 	idBytes          = 16
 )
 
+// confirmStarted is the code of a replacement whose job was in flight.
+const confirmStarted = 6
+
 // jobResults is indexed by the code of a successful confirm.
-var jobResults = [...]JobResult{2: JobCreated, JobKept, JobReplaced, JobInFlight}
+var jobResults = [...]JobResult{2: JobCreated, JobKept, JobReplaced, JobInFlight, confirmStarted: JobReplaced}
 
 var le = binary.LittleEndian
 
@@ -210,6 +213,7 @@ type outcome struct {
 	id          string // the message id of a confirmed publish
 	isDuplicate bool
 	job         JobResult
+	started     bool
 	err         *Error
 }
 
@@ -218,7 +222,7 @@ func (r *batchReader) confirm() outcome {
 	if code >= uint64(len(jobResults)) {
 		return outcome{err: &Error{Code: int(code), Reason: string(r.bytes(r.number(2)))}}
 	}
-	return outcome{id: r.id(), isDuplicate: code == confirmDuplicate, job: jobResults[code]}
+	return outcome{id: r.id(), isDuplicate: code == confirmDuplicate, job: jobResults[code], started: code == confirmStarted}
 }
 
 func (r *batchReader) ackResult() outcome {

@@ -38,6 +38,7 @@ type frame struct {
 	}
 	Result          json.RawMessage
 	Batch, TimedOut bool
+	Held            bool
 	outcomes        []outcome // set in the reply to a batch, unless the batch failed as a whole
 
 	isDelivery, isBinary bool

@@ -120,6 +120,11 @@ func Snooze(delay time.Duration, cause error) error {
 	return &nackError{snooze(delay, textOf(cause)), cause}
 }
 
+// SnoozeQueue works like [Snooze], and stops all deliveries of the queue for the delay, but for at most an hour.
+func SnoozeQueue(delay time.Duration, cause error) error {
+	return &nackError{snoozeQueue(delay, textOf(cause)), cause}
+}
+
 // Reject returns an error with which a handler dead-letters its message. The text of cause is stored as the reason.
 func Reject(cause error) error { return &nackError{reject(textOf(cause)), cause} }
 

@@ -56,6 +56,11 @@ func (q *Queue) CancelJob(ctx context.Context, jobID string) error {
 	return q.changeJob(ctx, "job cancel", jobID, fields{})
 }
 
+// CancelJobInFlight works like [Queue.CancelJob], but also deletes a job in flight, and cancels its handler's context.
+func (q *Queue) CancelJobInFlight(ctx context.Context, jobID string) error {
+	return q.changeJob(ctx, "job cancel", jobID, fields{"in-flight": true})
+}
+
 // RescheduleJob changes the delivery time of a pending job. It returns the same errors as [Queue.CancelJob].
 func (q *Queue) RescheduleJob(ctx context.Context, jobID string, deliverAt time.Time) error {
 	return q.changeJob(ctx, "job reschedule", jobID, fields{"at": deliverAt.UTC().Format("2006-01-02T15:04:05.000Z")})

@@ -110,6 +110,11 @@ func (m *Message) Snooze(delay time.Duration, reason string) error {
 	return m.settleAs(snooze(delay, reason))
 }
 
+// SnoozeQueue works like [Message.Snooze], and holds the queue like [SnoozeQueue].
+func (m *Message) SnoozeQueue(delay time.Duration, reason string) error {
+	return m.settleAs(snoozeQueue(delay, reason))
+}
+
 // Reject dead-letters the message.
 func (m *Message) Reject(reason string) error { return m.settleAs(reject(reason)) }
 
@@ -127,6 +132,7 @@ type settlement struct {
 	Ack     int    `json:"ack"`
 	Retry   any    `json:"retry,omitempty"`  // true for the queue's backoff, or a number of seconds
 	Snooze  any    `json:"snooze,omitempty"` // a number of seconds
+	Hold    bool   `json:"hold,omitempty"`
 	Unseen  bool   `json:"unseen,omitempty"`
 	Requeue bool   `json:"requeue,omitempty"`
 	Reason  string `json:"reason,omitempty"`
@@ -172,6 +178,12 @@ func retryAfter(delay time.Duration, reason string) settlement {
 
 func snooze(delay time.Duration, reason string) settlement {
 	return settlement{Snooze: retryAfter(delay, "").Retry, Reason: encodeReason(reason)}
+}
+
+func snoozeQueue(delay time.Duration, reason string) settlement {
+	how := snooze(delay, reason)
+	how.Hold = true
+	return how
 }
 
 func (s settlement) isRejection() bool {

@@ -35,7 +35,7 @@ type PublishOptions struct {
 	// DeliverAt is the time of the first delivery, instead of Delay. A past time means now.
 	DeliverAt time.Time
 	// JobID has up to 128 bytes and is unique among the queue's pending jobs. If it is in use, nothing is stored, unless
-	// Replace is set and the job is not in flight. [Result.Job] reports what has happened.
+	// Replace is set, which also cancels a running job. [Result.Job] reports what has happened.
 	JobID   string
 	Replace bool
 	// TTL is the time after which the message expires.
@@ -66,6 +66,8 @@ type Result struct {
 	IsDuplicate bool
 	// Job is empty if the message has no job id or is a duplicate.
 	Job JobResult
+	// Started means that the replaced job was in flight.
+	Started bool
 }
 
 // A Destination is the part of a [Queue] or [Topic] that publishes. Messages are stored once and in call order.

@@ -154,7 +154,7 @@ func (p *publisher) run() {
 }
 
 func (p *publisher) login() fields {
-	return fields{"role": "publisher", "producerid": p.producerID}
+	return fields{"role": "publisher", "producerid": p.producerID, "confirmstarted": true}
 }
 
 func (p *publisher) loggedIn(conn *connection, reply *frame) {
@@ -219,7 +219,7 @@ func (p *publisher) onOutcome(message *publish, o outcome) {
 	p.inFlight.Add(-1)
 	switch {
 	case o.err == nil:
-		p.finish(message, Result{ID: o.id, IsDuplicate: o.isDuplicate, Job: o.job})
+		p.finish(message, Result{ID: o.id, IsDuplicate: o.isDuplicate, Job: o.job, Started: o.started})
 	case o.err.Code == codeOutcomeForgotten:
 		p.finish(message, Result{Err: ErrUncertain})
 	default:

@@ -324,7 +324,14 @@ func (s *session) sendSettlement(d *delivery) {
 		return
 	}
 	conn := s.conn
-	onReply := func(reply *frame) { s.onSettled(conn, d, reply.err()) }
+	holds := d.settlement.Hold
+	onReply := func(reply *frame) {
+		if holds && reply.Code == 0 && !reply.Held {
+			s.config.log().Error("holdfast: a message was snoozed, but its queue was not held: "+
+				"upgrade all nodes, and raise the format version", "queue", s.queue, "id", d.frame.ID)
+		}
+		s.onSettled(conn, d, reply.err())
+	}
 	// A message of durability 0 cannot become a dead letter, so its rejection fails and is replaced by an ack.
 	if d.settlement.isRejection() {
 		s.requestBeforeLogout(encode(d.settlement), onReply)

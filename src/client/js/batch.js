@@ -13,6 +13,7 @@ const ID_BYTES = 16;
 const MAX_ENTRY_BYTES = 6 * 1024 * 1024; // The server closes the connection at a slightly longer message.
 const MAX_LABEL_CHARACTERS = 1024; // This exceeds the server's limit for every label.
 const CONFIRM_DUPLICATE = 1;
+const CONFIRM_STARTED = 6;
 const JOB_RESULTS = { 2: "created", 3: "kept", 4: "replaced", 5: "in_flight" }; // The keys are confirm codes.
 const TYPE_TEXT = 1;
 const FLAG_BINARY = 0x1;
@@ -160,6 +161,7 @@ function readDelivery(reader) {
 const ENTRY_READERS = {
   [Kind.CONFIRMS](reader) {
     const code = reader.number(2);
+    if (code === CONFIRM_STARTED) return { id: reader.id(), isDuplicate: false, job: "replaced", started: true };
     if (code in JOB_RESULTS) return { id: reader.id(), isDuplicate: false, job: JOB_RESULTS[code] };
     if (code > CONFIRM_DUPLICATE) return { code, reason: reader.text(reader.number(2)) };
     return { id: reader.id(), isDuplicate: code === CONFIRM_DUPLICATE };

@@ -51,7 +51,10 @@ class Snooze extends Error {
 
   constructor(reason, options = {}) {
     super(reason);
-    this.afterSecs = readRetryDelay("Snooze", reason, options);
+    const { holdQueue = false, ...others } = options;
+    this.afterSecs = readRetryDelay("Snooze", reason, typeof options === "object" ? others : options);
+    this.holdQueue = holdQueue;
+    check(typeof holdQueue === "boolean", "holdQueue must be true or false");
     check(this.afterSecs !== undefined, 'a snooze takes a reason and a delay: "busy", { afterSecs: 30 }');
   }
 }

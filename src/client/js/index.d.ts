@@ -228,7 +228,7 @@ export interface PublishOptions {
   deliverAt?: Date;
   /** An id of 1 to 128 bytes that is unique among a queue's pending jobs. If it is in use, nothing is stored. */
   jobId?: string;
-  /** Replaces the pending job that has `jobId`, unless it is in flight. */
+  /** Replaces the pending job that has `jobId`. If that job is running, its handler's signal fires. */
   replace?: boolean;
   /** The time after which the message expires. */
   ttlSecs?: number;
@@ -256,11 +256,13 @@ export interface Confirm {
   isDuplicate: boolean;
   /** The effect of `jobId`. After "kept" and "in_flight", nothing was stored, and `id` is that of the existing job. */
   job?: "created" | "kept" | "replaced" | "in_flight";
+  /** Present if the replaced job was in flight. */
+  started?: true;
 }
 
 export type PublishResult =
   | (Confirm & { error?: undefined })
-  | { id?: undefined; isDuplicate?: undefined; job?: undefined; error: HoldfastError };
+  | { id?: undefined; isDuplicate?: undefined; job?: undefined; started?: undefined; error: HoldfastError };
 
 export interface Queue<T = any> extends Topic<T> {
   /**
@@ -280,8 +282,8 @@ export interface Queue<T = any> extends Topic<T> {
   ): Promise<Consumer>;
   /** Resolves with the pending job that has this id, or else the last finished one on record, or null. */
   getJob(jobId: string): Promise<Job | null>;
-  /** Deletes a pending job, unless it is in flight. */
-  cancelJob(jobId: string): Promise<"cancelled" | "not_found" | "in_flight">;
+  /** Deletes a pending job. A job in flight is deleted only with `inFlight`, and its handler's signal then fires. */
+  cancelJob(jobId: string, options?: { inFlight?: boolean }): Promise<"cancelled" | "not_found" | "in_flight">;
   /** Changes the delivery time of a pending job, unless it is in flight. */
   rescheduleJob(
     jobId: string,
@@ -394,7 +396,7 @@ export interface Message<T = any> {
   /** Requests a new delivery, after `afterSecs` seconds or else after the queue's backoff. */
   retry(reason?: string, options?: { afterSecs?: number }): boolean;
   /** Postpones the message by `afterSecs` seconds without using an attempt. */
-  snooze(reason: string, options: { afterSecs: number }): boolean;
+  snooze(reason: string, options: { afterSecs: number; holdQueue?: boolean }): boolean;
   /** Dead-letters the message. */
   reject(reason?: string): boolean;
 }
@@ -408,9 +410,10 @@ export class Retry extends Error {
 
 /** A handler throws this to postpone its message. It uses no attempt and does not count as a delivery. */
 export class Snooze extends Error {
-  /** `afterSecs` is the delay, from one second to 365 days. */
-  constructor(reason: string, options: { afterSecs: number });
+  /** `afterSecs` is the delay, from one second to 365 days. `holdQueue` stops the whole queue as long, up to an hour. */
+  constructor(reason: string, options: { afterSecs: number; holdQueue?: boolean });
   readonly afterSecs: number;
+  readonly holdQueue: boolean;
 }
 
 /** A handler throws this to dead-letter its message. */

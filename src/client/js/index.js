@@ -305,8 +305,8 @@ class Queue extends Destination {
     return jobs.getJob(this.#run, jobId);
   }
 
-  async cancelJob(jobId) {
-    return jobs.cancelJob(this.#run, jobId);
+  async cancelJob(jobId, options = {}) {
+    return jobs.cancelJob(this.#run, jobId, options);
   }
 
   async rescheduleJob(jobId, options = {}) {

@@ -31,7 +31,11 @@ function changeJob(run, command) {
   return run({ ...command, "request-id": randomUUID() }).then(({ result }) => result, tooLate);
 }
 
-const cancelJob = (run, job) => changeJob(run, { cmd: "job cancel", job });
+function cancelJob(run, job, { inFlight = false, ...unknown }) {
+  checkNoOthers(unknown, "cancelJob", []);
+  check(typeof inFlight === "boolean", "inFlight must be true or false");
+  return changeJob(run, { cmd: "job cancel", job, "in-flight": inFlight || undefined });
+}
 
 function rescheduleJob(run, job, { deliverAt, delaySecs, ...unknown }) {
   checkNoOthers(unknown, "rescheduleJob", ["delaySecs"]);

@@ -100,9 +100,10 @@ const Settlement = {
   REQUEUE: { ack: 0, requeue: true },
   /** Without a delay, the queue's backoff applies. */
   retry: (reason, secs) => ({ ack: 0, retry: wholeSeconds("afterSecs", secs) ?? true, reason: encodeReason(reason) }),
-  snooze: ({ message, afterSecs }) => ({
+  snooze: ({ message, afterSecs, holdQueue }) => ({
     ack: 0,
     snooze: wholeSeconds("afterSecs", afterSecs),
+    hold: holdQueue || undefined,
     reason: encodeReason(message),
   }),
   reject: (reason) => ({ ack: 0, reason: encodeReason(reason) }),

@@ -139,7 +139,7 @@ class Publisher {
   // --- Callbacks of the Reconnector ---
 
   login() {
-    return { role: "publisher", producerid: this.#producerId };
+    return { role: "publisher", producerid: this.#producerId, confirmstarted: true };
   }
 
   loggedIn(connection, { producerid }) {

@@ -162,6 +162,13 @@ class Session {
 
   #onSettled(delivery, reply) {
     const { id } = delivery.frame;
+    if (delivery.settlement.hold && !reply.code && !reply.held) {
+      const advice = "upgrade all nodes, and raise the format version";
+      this.#config.log(
+        "error",
+        `queue "${this.#queue}": message ${id} was snoozed, but its queue was not held: ${advice}`,
+      );
+    }
     if (this.#inFlight.get(id) !== delivery) return;
     if (reply.code === CANNOT_BE_DEAD_LETTER) return this.settle(delivery, Settlement.ACK);
     if (reply.code && reply.code !== NOT_IN_FLIGHT) return this.#connection?.end(serverError(reply));

@@ -105,6 +105,8 @@ func callOne(ctx context.Context, client *holdfast.Client, verb, name string) (f
 			"hasFinished": !job.FinishedAt.IsZero()}, err
 	case "cancel":
 		return fields{}, queue.CancelJob(ctx, name)
+	case "stop":
+		return fields{}, queue.CancelJobInFlight(ctx, name)
 	case "at":
 		return fields{}, queue.RescheduleJob(ctx, name, deliverAt())
 	case "after":
@@ -186,7 +188,8 @@ func report(n int, result holdfast.Result) {
 	if result.Err != nil {
 		emit("failed", fields{"n": n}, result.Err)
 	} else {
-		emit("published", fields{"n": n, "id": result.ID, "duplicate": result.IsDuplicate, "job": result.Job}, nil)
+		emit("published", fields{"n": n, "id": result.ID, "duplicate": result.IsDuplicate, "job": result.Job,
+			"started": result.Started}, nil)
 	}
 }
 
@@ -259,7 +262,7 @@ func receive(m *holdfast.Message) {
 
 // actionFor returns the word of README.md that applies to this delivery, if there is one.
 func actionFor(m *holdfast.Message) string {
-	for word, lastDelivery := range map[string]int{"wait": math.MaxInt, "reject": math.MaxInt, "fail": 2, "block": 1, "later": 1, "snooze": 1} {
+	for word, lastDelivery := range map[string]int{"wait": math.MaxInt, "reject": math.MaxInt, "fail": 2, "block": 1, "later": 1, "snooze": 1, "hold": 1} {
 		if strings.HasPrefix(string(m.Body), word) && m.Deliveries <= lastDelivery {
 			return word
 		}
@@ -291,6 +294,10 @@ func handle(ctx context.Context, m *holdfast.Message) error {
 	case "snooze":
 		if _, err := os.Stat(args["gate"]); err != nil {
 			return holdfast.Snooze(time.Hour, errors.New("busy"))
+		}
+	case "hold":
+		if _, err := os.Stat(args["gate"]); err != nil {
+			return holdfast.SnoozeQueue(5*time.Second, errors.New("busy"))
 		}
 	case "later":
 		return holdfast.RetryAfter(2*time.Second, nil)

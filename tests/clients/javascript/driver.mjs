@@ -53,6 +53,7 @@ async function call(client) {
   const verbs = {
     job: async (name) => (await queue.getJob(name)) ?? { code: 226 },
     cancel: async (name) => ({ code: codes[await queue.cancelJob(name)] }),
+    stop: async (name) => ({ code: codes[await queue.cancelJob(name, { inFlight: true })] }),
     at: async (name) => ({ code: codes[await queue.rescheduleJob(name, { deliverAt })] }),
     after: async (name) => ({ code: codes[await queue.rescheduleJob(name, { delaySecs: number("delay") })] }),
     declare: (name) => target.declareSchedule(name, args.body, options),
@@ -95,8 +96,10 @@ async function publish(client) {
   const targets = names.map((name) => (args.what === "topic" ? client.topic(name) : client.queue(name)));
   const lines = readFileSync(args.bodies, "utf8").split("\n").slice(0, -1);
   const bodies = lines.map((line) => (args.hex ? Buffer.from(line, "hex") : args.json ? JSON.parse(line) : line));
-  const report = ({ id, isDuplicate, job = "", error }, n) =>
-    error ? emit("failed", { n, ...failure(error) }) : emit("published", { n, id, duplicate: isDuplicate, job });
+  const report = ({ id, isDuplicate, job = "", started = false, error }, n) =>
+    error
+      ? emit("failed", { n, ...failure(error) })
+      : emit("published", { n, id, duplicate: isDuplicate, job, started });
   if (args.many) {
     const messages = bodies.map((body) => ({ body }));
     return (await targets[0].publishMany(messages, publishOptions())).forEach(report);
@@ -134,7 +137,7 @@ function receive(message) {
 
 /** Returns the word of README.md that applies to this delivery, if there is one. */
 function actionFor(/** @type {Message} */ message) {
-  const lastDelivery = { wait: Infinity, reject: Infinity, fail: 2, block: 1, later: 1, snooze: 1 };
+  const lastDelivery = { wait: Infinity, reject: Infinity, fail: 2, block: 1, later: 1, snooze: 1, hold: 1 };
   return Object.keys(lastDelivery).find(
     (word) => message.text().startsWith(word) && message.deliveries <= lastDelivery[word],
   );
@@ -150,6 +153,7 @@ async function handle(message) {
   const action = actionFor(message);
   if (action === "fail") throw new DriverError(message.text());
   if (action === "snooze" && !existsSync(args.gate)) throw new Snooze("busy", { afterSecs: 3600 });
+  if (action === "hold" && !existsSync(args.gate)) throw new Snooze("busy", { afterSecs: 5, holdQueue: true });
   if (action === "later") throw new Retry("later", { afterSecs: 2 });
   if (action === "reject") throw new Reject(message.text());
   if (action === "wait") await waitForGate();

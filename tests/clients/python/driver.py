@@ -70,6 +70,8 @@ def call_for_job(queue: holdfast.Queue, verb: str, name: str) -> dict[str, Any]:
     codes = {"cancelled": 0, "rescheduled": 0, "not_found": 226, "in_flight": 227}
     if verb == "cancel":
         return {"code": codes[queue.cancel_job(name)]}
+    if verb == "stop":
+        return {"code": codes[queue.cancel_job(name, in_flight=True)]}
     if verb == "at":
         return {"code": codes[queue.reschedule_job(name, deliver_at=deliver_at)]}
     if verb == "after":
@@ -116,7 +118,7 @@ def call(client: holdfast.Client) -> None:
     target = client.topic(names[0]) if args.get("what") == "topic" else queue
     for verb, name in (text.split(":") for text in args["calls"].split(",")):
         try:
-            is_job = verb in ("job", "cancel", "at", "after")
+            is_job = verb in ("job", "cancel", "stop", "at", "after")
             result = call_for_job(queue, verb, name) if is_job else call_for_schedule(target, verb, name)
             emit("result", **{"code": 0, **result})
         except HoldfastError as error:
@@ -130,7 +132,7 @@ def report(n: int, result: object) -> None:
         emit("failed", n=n, code=result.code, reason=result.reason)
     else:
         assert isinstance(result, holdfast.MessageId)
-        emit("published", n=n, id=result, duplicate=result.is_duplicate, job=result.job)
+        emit("published", n=n, id=result, duplicate=result.is_duplicate, job=result.job, started=result.started)
 
 
 def publish(client: holdfast.Client) -> None:
@@ -225,6 +227,8 @@ def handle(message: Message) -> None:
         raise holdfast.Retry(after=2)
     if text.startswith("snooze") and not Path(args["gate"]).exists():
         raise holdfast.Snooze("busy", after=3600)
+    if text.startswith("hold") and not Path(args["gate"]).exists():
+        raise holdfast.Snooze("busy", after=5, hold_queue=True)
     if text.startswith("reject"):
         raise holdfast.Reject(text)
 

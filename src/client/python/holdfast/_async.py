@@ -195,9 +195,12 @@ class AsyncQueue(AsyncTopic):
         """Returns the pending job that has this id, or else the last finished one on record, or None."""
         return await _jobs.get_job(self._client._open_cluster(), self.name, job_id)
 
-    async def cancel_job(self, job_id: str) -> CancelResult:
-        """Deletes a pending job. Returns "cancelled", or else "not_found" or "in_flight"."""
-        return await _jobs.cancel_job(self._client._open_cluster(), self.name, job_id)
+    async def cancel_job(self, job_id: str, *, in_flight: bool = False) -> CancelResult:
+        """Deletes a pending job. Returns "cancelled", or else "not_found" or "in_flight".
+
+        With in_flight, a running job is deleted too, and its handler is cancelled.
+        """
+        return await _jobs.cancel_job(self._client._open_cluster(), self.name, job_id, in_flight)
 
     async def reschedule_job(
         self, job_id: str, *, deliver_at: datetime | None = None, delay: Duration | None = None

@@ -19,7 +19,8 @@ FLAG_BINARY, FLAG_SEQUENCE = 0x1, 0x2
 ID_BYTES = 16
 CONFIRM_DUPLICATE = 1
 JobResult = Literal["created", "kept", "replaced", "in_flight"]
-JOB_RESULTS: dict[int, JobResult] = {2: "created", 3: "kept", 4: "replaced", 5: "in_flight"}  # by confirm code
+CONFIRM_STARTED = 6
+JOB_RESULTS: dict[int, JobResult] = {2: "created", 3: "kept", 4: "replaced", 5: "in_flight", 6: "replaced"}  # by code
 
 _HEADER = Struct("<BH")
 _ENTRY = Struct("<HI")
@@ -35,10 +36,12 @@ class MessageId(str):
     message, which may have been deleted.
 
     job is the effect of a job id. After "kept" and "in_flight", nothing was stored, and the id is the existing job's.
+    started is True if the replaced job was in flight.
     """
 
     is_duplicate = False
     job: JobResult | None = None
+    started = False
 
 
 def _number(size: int) -> Callable[[int], bytes]:
@@ -114,6 +117,7 @@ def _read_confirm(batch: bytes, at: int) -> tuple[Frame, int]:
     if code:
         message_id.is_duplicate = code == CONFIRM_DUPLICATE
         message_id.job = JOB_RESULTS.get(code)
+        message_id.started = code == CONFIRM_STARTED
     return {"id": message_id}, end
 
 

@@ -114,8 +114,9 @@ async def _change_job(cluster: Cluster, verb: str, queue: str, job_id: str, fiel
         return "not_found" if error.code == NO_SUCH_JOB else "in_flight"
 
 
-async def cancel_job(cluster: Cluster, queue: str, job_id: str) -> CancelResult:
-    return cast(CancelResult, await _change_job(cluster, "cancel", queue, job_id, {}))
+async def cancel_job(cluster: Cluster, queue: str, job_id: str, in_flight: bool) -> CancelResult:
+    fields: Frame = {"in-flight": True} if in_flight else {}
+    return cast(CancelResult, await _change_job(cluster, "cancel", queue, job_id, fields))
 
 
 async def reschedule_job(

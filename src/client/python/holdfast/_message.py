@@ -54,8 +54,13 @@ class Retry(Exception):
 class Snooze(Retry):
     """A Retry that uses no attempt and does not count as a delivery, for example after an HTTP 429.
 
-    The delay is at least one second, which is also the default.
+    The delay is at least one second, which is also the default. With hold_queue, the whole queue delivers nothing for
+    that time, but for at most an hour.
     """
+
+    def __init__(self, reason: str = "", *, after: Duration | None = None, hold_queue: bool = False) -> None:
+        super().__init__(reason, after=after)
+        self.hold_queue = hold_queue
 
 
 class Reject(Exception):
@@ -71,7 +76,7 @@ def settlement_for(error: BaseException) -> Frame:
     if isinstance(error, Reject):
         return _nack(str(error.reason))
     if isinstance(error, Snooze):
-        return {**_nack(str(error.reason)), "snooze": error.after or 1}
+        return {**_nack(str(error.reason)), "snooze": error.after or 1, **({"hold": True} if error.hold_queue else {})}
     if isinstance(error, Retry):
         return {**_nack(str(error.reason)), "retry": True if error.after is None else error.after}
     try:
@@ -170,9 +175,9 @@ class Message:
         """Requests a new delivery of the message. The arguments are those of Retry."""
         self._settle_once(settlement_for(Retry(reason, after=after)))
 
-    def snooze(self, reason: str = "", *, after: Duration | None = None) -> None:
+    def snooze(self, reason: str = "", *, after: Duration | None = None, hold_queue: bool = False) -> None:
         """Postpones the message without using an attempt. The arguments are those of Snooze."""
-        self._settle_once(settlement_for(Snooze(reason, after=after)))
+        self._settle_once(settlement_for(Snooze(reason, after=after, hold_queue=hold_queue)))
 
     def reject(self, reason: str = "") -> None:
         """Dead-letters the message. A message of durability 0 is deleted instead."""

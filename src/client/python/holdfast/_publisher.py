@@ -190,7 +190,7 @@ class Publisher:
             self._reconnector.done.add_done_callback(self._on_stopped)
 
     def login(self) -> Frame:
-        return {"role": "publisher", "producerid": self._producer_id}
+        return {"role": "publisher", "producerid": self._producer_id, "confirmstarted": True}
 
     def logged_in(self, connection: Connection, reply: Frame) -> None:
         if reply["producerid"] != self._producer_id:

@@ -300,6 +300,9 @@ class Session:
 
     def _on_settlement_reply(self, delivery: Delivery, reply: Frame) -> None:
         code = reply.get("code", 0)
+        if not code and "hold" in (delivery.settlement or {}) and not reply.get("held"):
+            text = "message %s of %r was snoozed, but its queue was not held: %s"
+            logger.error(text, delivery.message.id, self._queue, "upgrade all nodes, and raise the format version")
         if delivery.may_settle_again():
             self._owner.wake()  # the logout may be waiting for this reply
         if code == CANNOT_BE_DEAD_LETTER:

@@ -190,9 +190,12 @@ class Queue(Topic):
         """Returns the pending job that has this id, or else the last finished one on record, or None."""
         return self._client._call(lambda client: client.queue(self.name).get_job(job_id))
 
-    def cancel_job(self, job_id: str) -> CancelResult:
-        """Deletes a pending job. Returns "cancelled", or else "not_found" or "in_flight"."""
-        return self._client._call(lambda client: client.queue(self.name).cancel_job(job_id))
+    def cancel_job(self, job_id: str, *, in_flight: bool = False) -> CancelResult:
+        """Deletes a pending job. Returns "cancelled", or else "not_found" or "in_flight".
+
+        With in_flight, a running job is deleted too, and its handler is cancelled.
+        """
+        return self._client._call(lambda client: client.queue(self.name).cancel_job(job_id, in_flight=in_flight))
 
     def reschedule_job(
         self, job_id: str, *, deliver_at: datetime | None = None, delay: Duration | None = None
