@@ -23,7 +23,7 @@ struct held {
 struct settling {
     enum settlement settlement;
     uint64_t delay_secs; /* NEVER if the line has none. */
-    bool is_batch, is_for_others, is_multiple;
+    bool is_batch, is_for_others, is_multiple, holds_queue;
     bool is_automatic; /* If true, no line waits for the settlement. */
     const struct held *deliveries;
     size_t count;

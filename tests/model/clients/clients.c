@@ -139,6 +139,7 @@ report_settlements(const struct client *c, const struct settling *s)
     for (size_t i = 0; i < s->count; i++) {
         struct observation o = observation_of(c, SAW_SETTLEMENT, &s->deliveries[i]);
         o.settlement = s->settlement;
+        o.holds_queue = s->holds_queue;
         o.delay_ms = s->delay_secs == NEVER ? 0 : 1000 * s->delay_secs;
         observe(&o);
     }
@@ -296,6 +297,7 @@ settle(struct client *c, const struct line *l)
                          .is_batch = line_has(l, "batch"),
                          .is_for_others = line_has(l, "elsewhere"),
                          .is_multiple = line_has(l, "multiple"),
+                         .holds_queue = line_has(l, "hold"),
                          .deliveries = selected};
     size_t kept = 0;
     uint64_t last_tag = 0;

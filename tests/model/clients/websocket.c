@@ -651,6 +651,8 @@ put_settlement(const struct settling *s, const struct held *delivery)
         bytes_put_text(&payload, ",\"retry\":true");
     else if (s->settlement == SETTLE_RELEASE)
         bytes_put_text(&payload, ",\"unseen\":true");
+    if (s->holds_queue)
+        bytes_put_text(&payload, ",\"hold\":true");
     if (s->settlement != SETTLE_ACK && delivery->serial % 2 == 1)
         bytes_printf(&payload, ",\"reason\":\"order %u has failed\"", delivery->serial);
     bytes_put_u8(&payload, '}');
@@ -717,7 +719,7 @@ static const struct operation library_operations[] = {
     {"reject", "", NULL},
     {"fail", " delay ", NULL},
     {"release", "", NULL},
-    {"snooze", " delay ", NULL},
+    {"snooze", " delay hold ", NULL},
     {"close", "", NULL},
     {"drop", "", NULL},
     {NULL, NULL, NULL}};

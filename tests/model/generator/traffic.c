@@ -149,12 +149,14 @@ add_identity(enum actor_type by, const char *target, bool is_transaction)
                   chance(DEDUPLICATION, 40);
     has_id |= by == BY_SQS && is_fifo(target);
     const struct copy *known =
-        is_job && below(2) == 0 ? some_copy(object_named(target), WAITING) : NULL;
+        is_job && below(2) == 0
+            ? some_copy(object_named(target), below(3) == 0 ? IN_FLIGHT : WAITING)
+            : NULL;
     if (is_job)
         add("job=%u%s",
             known != NULL && known->content.job != 0 ? known->content.job
                                                      : 1 + below(4 * draw.burst),
-            below(4) == 0 ? " replace" : "");
+            below(known != NULL ? 2 : 4) == 0 ? " replace" : "");
     if (has_id)
         add("dedup=%u", 1 + below(16));
     if (is_websocket && !is_job && !has_id && !is_transaction && chance(VOLATILITY, 35))
@@ -419,6 +421,9 @@ settle_messages(void)
         add("elsewhere");
     if (strcmp(verb, "snooze") == 0 || strcmp(verb, "extend") == 0 || (has_jitter && by <= BY_BASE))
         add("delay=%u", duration(by == BY_SQS ? 3600 : 7 * DAY_SECS));
+    /* A hold ends at a failover, which only one run of a comparison has. */
+    if (strcmp(verb, "snooze") == 0 && !compare_is_on() && below(3) == 0)
+        add("hold");
     emit();
 }
 
@@ -657,14 +662,16 @@ void
 change_job(void)
 {
     const struct object *q = object_named(some_queue());
-    const struct copy *c = some_copy(q, WAITING);
-    const char *verb = one_of("cancel reschedule reschedule show");
+    const struct copy *c = some_copy(q, below(3) == 0 ? IN_FLIGHT : WAITING);
+    const char *verb = one_of("cancel cancel reschedule reschedule show");
     if ((c == NULL || c->content.job == 0) && below(4) != 0)
         return;
     add("ctl job %s %u --queue %s", verb,
         c != NULL && c->content.job != 0 ? c->content.job : 1 + below(draw.burst), q->name);
     if (verb[0] == 'r')
         add("--delay %u", below(4) == 0 ? 0 : duration(30 * DAY_SECS));
+    if (verb[0] == 'c' && below(2) == 0)
+        add("--in-flight");
     if (verb[0] != 's' && below(2) == 0)
         add("--request-id request-%u", below(UINT32_MAX));
     emit();

@@ -182,8 +182,9 @@ bool
 commands_delete(const struct copy *c)
 {
     const struct line *l = model.line;
-    bool is_all =
-        line_is(l, "purge") ? l->by == BY_SQS : line_is(l, "msg delete") || line_has(l, "--all");
+    bool is_all = line_is(l, "purge") ? l->by == BY_SQS
+                                      : line_is(l, "msg delete") || line_has(l, "--all") ||
+                                            line_has(l, "--in-flight");
     if (is_answer(l) && !question_has_counted(c))
         return false;
     if (line_is(l, "dlq purge") || line_is(l, "dlq delete"))

@@ -117,7 +117,9 @@ order_check_next(const struct copy *c, bool is_delivery)
     }
 }
 
-/* --- Rates --- */
+/* --- Rates and holds --- */
+
+#define HOLD_MAX_MS 3600000
 
 /* Takes a token from a bucket, which is the time in microseconds at which it is full again. */
 static void
@@ -134,9 +136,25 @@ take_token(const struct object *q, uint64_t *full_us, uint64_t rate, uint64_t bu
 void
 rate_count_delivery(struct object *q, char key)
 {
+    REQUIRE(model.now_ms >= q->hold_end_ms, "Honest", "%s has delivered while a snooze held it",
+            q->name);
     take_token(q, &q->buckets[0], q->settings[RATE], q->settings[BURST]);
     if (key != '\0')
         take_token(q, &q->buckets[1 + key - 'a'], q->settings[KEY_RATE], q->settings[KEY_BURST]);
+}
+
+void
+hold_see_request(struct object *q, uint64_t snooze_ms)
+{
+    uint64_t end_ms = model.now_ms + MIN_OF(snooze_ms, HOLD_MAX_MS) + GRACE_MS;
+    q->latest_hold_end_ms = MAX_OF(q->latest_hold_end_ms, end_ms);
+}
+
+void
+hold_begin(struct object *q, uint64_t snooze_ms)
+{
+    hold_see_request(q, snooze_ms);
+    q->hold_end_ms = MAX_OF(q->hold_end_ms, model.now_ms + MIN_OF(snooze_ms, HOLD_MAX_MS));
 }
 
 /* --- BACK-OFF in holdfast-retries(7) --- */

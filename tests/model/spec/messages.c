@@ -340,9 +340,10 @@ see_assignment(struct copy *c, const struct observation *o)
     c->lost_session = 0;
     set_state(c, IN_FLIGHT);
     for (struct copy *owed = model.owed; owed != NULL;
-         owed = owed->next) /* A job in flight is not replaced. */
-        owed->is_optional |=
-            owed->queue == q && c->content.job != 0 && owed->content.job == c->content.job;
+         owed = owed->next) /* A job in flight keeps its id, unless it is replaced. */
+        owed->is_optional |= owed->queue == q && c->content.job != 0 &&
+                             owed->content.job == c->content.job &&
+                             !(owed->cause == PUBLISHED && owed->content.m->replaces);
     c->unseen++;
     c->attempts_max++;
     c->held_until_ms = c->held_at_most_ms = 0;
@@ -436,6 +437,8 @@ see_settlement(struct copy *c, const struct observation *o)
     if (o->settlement != SETTLE_ACK && o->client == model.line->client && by == BY_AMQP091 &&
         strstr(model.result->text, "Nothing was sent or settled") != NULL)
         return;
+    if (o->holds_queue)
+        hold_see_request(c->queue, o->delay_ms);
     if (is_websocket && o->settlement != SETTLE_ACK &&
         (is_late || model.now_ms >= c->since_ms + c->queue->settings[ACK_TIMEOUT]))
         c->late = *o;
@@ -446,6 +449,7 @@ see_settlement(struct copy *c, const struct observation *o)
         if (o->settlement == SETTLE_ACK && twin->id == c->id)
             twin->has_last_ack = twin == c;
     c->snooze_ms = o->delay_ms;
+    c->holds_queue = o->holds_queue;
     c->is_unordered |= line_has(model.line, "elsewhere");
     if (o->settlement != SETTLE_EXTEND)
         return;
@@ -586,6 +590,8 @@ see_return(struct copy *c, const struct observation *o)
     c->retries += has_failed && has_default;
     if (HAS_SENT(c, SETTLE_SNOOZE)) {
         set_due_time(c, min_ms = max_ms = model.now_ms + c->snooze_ms);
+        if (c->holds_queue)
+            hold_begin(c->queue, c->snooze_ms);
     } else if (is_plain_retry(c) && !c->is_polled) {
         REQUIRE(c->attempts_min < settings[MAX_DELIVERIES] || settings[EXHAUST_ON] == ON_DELIVERY,
                 "Honest", "message %u of %s is retried beyond max-deliveries", SERIAL(c),

@@ -97,8 +97,10 @@ change_leader(void)
     if (model.leader_ms != 0 && model.now_ms < model.leader_ms + ROUNDING_MS)
         model.disrupted_until_ms = MAX_OF(model.disrupted_until_ms, model.now_ms + ROUNDING_MS);
     model.leader_ms = model.now_ms;
-    EACH_OBJECT (q)
+    EACH_OBJECT (q) {
         memset(q->buckets, 0, sizeof q->buckets);
+        q->hold_end_ms = 0;
+    }
 }
 
 static void

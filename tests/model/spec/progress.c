@@ -87,6 +87,7 @@ is_idle(const struct consumer *consumer)
         (consumer->by == BY_AMQP10 && model.now_ms < consumer->settled_ms + ROUNDING_MS))
         return false;
     return consumer->is_ready && consumer->timeouts == 0 && held < limit && !q->is_paused &&
+           model.now_ms >= q->latest_hold_end_ms &&
            (q->settings[DISPATCH] != SINGLE_ACTIVE ||
             (consumer_count(q) == 1 && model.now_ms >= session_end_of(q) + GRACE_MS &&
              model.now_ms >= q->takeover_ms));
@@ -110,7 +111,8 @@ can_take(const struct consumer *consumer, const struct copy *c)
 static bool
 is_throttled(const struct object *q)
 {
-    return q->settings[RATE] != UNLIMITED || q->settings[KEY_RATE] != UNLIMITED;
+    return q->settings[RATE] != UNLIMITED || q->settings[KEY_RATE] != UNLIMITED ||
+           model.now_ms < q->latest_hold_end_ms;
 }
 
 /* Returns true if the current line makes the consumer ready, which the server may not know yet. A
@@ -129,7 +131,7 @@ bool
 has_ready_consumer(const struct copy *c, uint64_t since_ms)
 {
     if (is_throttled(c->queue) || model.has_shortage || model.has_memory_limit || c->losses > 0 ||
-        model.now_ms < model.disrupted_until_ms)
+        model.now_ms < model.disrupted_until_ms || since_ms < c->queue->latest_hold_end_ms)
         return false;
     EACH_IN (consumer, model.consumers)
         if (consumer->queue == c->queue &&

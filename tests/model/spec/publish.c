@@ -610,8 +610,8 @@ publish_one(const struct script_message *m, struct object *target)
         return;
     if (job != NULL && m->replaces)
         job->marks |= TO_DELETE;
-    if (job != NULL && (job->state == IN_FLIGHT ||
-                        (!m->replaces && model.now_ms < latest_of(job, deletion_time_of(job)))))
+    else if (job != NULL &&
+             (job->state == IN_FLIGHT || model.now_ms < latest_of(job, deletion_time_of(job))))
         is_certain = false;
     model.was_stored[m->serial] = is_certain && !c.is_volatile;
     *id = (struct dedup_id){is_certain && !may_be_purging(target) ? until_ms : 0,
@@ -685,12 +685,12 @@ publish_note_duration(const struct script_message *m)
         *ms = model.now_ms - model.line_ms;
 }
 
-/* A consumer can take a job just before a publish would replace it. That publish stores nothing, so
- * its repetition is not a duplicate. */
+/* A consumer can take a job just before it would expire. A publish without `replace` then stores
+ * nothing, so its repetition is not a duplicate. */
 static void
 forget_unstored_job(const struct script_message *m, struct object *target)
 {
-    if (m->job == 0 || !is_awaited[m->serial])
+    if (m->job == 0 || m->replaces || !is_awaited[m->serial])
         return;
     model.was_stored[m->serial] = false;
     if (m->dedup != 0)

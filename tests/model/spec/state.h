@@ -185,6 +185,7 @@ struct copy {
     uint64_t overdue_ms;    /* The time of an ack timeout that has preceded its delivery, or 0. */
     uint64_t held_until_ms; /* The end of its lease or of its consumer. */
     uint64_t held_at_most_ms; /* A later end, if an extension may have failed. */
+    bool holds_queue;         /* Its consumer has asked for a snooze that holds the queue. */
     uint64_t snooze_ms;       /* The delay that its consumer has asked for, or NEVER. */
     unsigned settlements;     /* One bit for each enum settlement that a client has sent. */
     bool has_last_ack;        /* The last ack with its id was for this copy, and not for another. */
@@ -285,6 +286,8 @@ struct object {
         uint64_t at_ms;
     } turns[26];
     uint64_t buckets[27]; /* Those of delivery-rate and of each key. See take_token(). */
+    /* Snoozes certainly hold it until the first time, and possibly until the second. */
+    uint64_t hold_end_ms, latest_hold_end_ms;
     unsigned last_serial; /* The last message that a publisher has added during the current line. */
     uint64_t presettled_end_ms; /* The time at which a presettled consumer has last ended, or 0. */
     bool was_full;              /* It has been at a limit during the current line. */
@@ -563,6 +566,9 @@ void turn_check(const struct copy *c);
 void turn_take(const struct copy *c);
 /* Fails the run if a delivery of a message with this key, which may be 0, exceeds a rate. */
 void rate_count_delivery(struct object *q, char key);
+/* These note that a consumer has sent a snooze with a hold, and that it has taken effect. */
+void hold_see_request(struct object *q, uint64_t snooze_ms);
+void hold_begin(struct object *q, uint64_t snooze_ms);
 /* Returns a bound of the delay after this many failures at a consumer with a default back-off, or at another. */
 uint64_t back_off_ms(const struct copy *c, unsigned failures, bool has_default, bool is_longest);
 
