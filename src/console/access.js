@@ -43,11 +43,17 @@ export function ruleList(allow) {
   );
 }
 
-function showSecret({ id, secret }) {
+function showSecret({ id, secret, allow, expired, expires_ms: expires }) {
+  const readsSecrets = parseRules(allow).some(({ permissions }) => permissions.includes("backup"));
+  const notes = [
+    expires && `The key ${expired ? "is not accepted, because it expired" : "expires"} at ${date(expires)}.`,
+    readsSecrets && "A backup contains the secrets of all keys, so protect this key like an admin key.",
+  ].filter(Boolean);
   openDialog({
     title: `Secret for ${id}`,
     view: () => [
       h("p", "Copy the secret now. It is shown only once."),
+      notes.map((note) => h("p", mark("warn"), ` ${note}`)),
       detailList([
         ["Key id", id],
         ["Secret", h("code", secret)],
@@ -128,11 +134,25 @@ function openRotateDialog(name) {
   // The signed-in key needs a grace period in which both secrets are valid. Otherwise the user could be signed out
   // before the new secret is displayed.
   const isOwn = name === self.id && !self.person;
-  async function rotate(values) {
-    const keep = plainQuantity(values.keep ?? "");
+  async function rotate(keep) {
     const key = await runCommand("key/rotate", { name, keep: keep === "0" && !isOwn ? undefined : keep });
     showSecret(key);
     if (isOwn) storeKey(name, key.secret);
+    return null;
+  }
+  async function submit(values) {
+    const keep = plainQuantity(values.keep ?? "");
+    const { old_secret_until_ms: until } = await runCommand("key/show", { name });
+    if (!until) return rotate(keep);
+    confirmAction({
+      title: `End the old secret of ${name} now?`,
+      text: [
+        `The secret from before the last rotation is valid until ${date(until)}. `,
+        "A key has only two secrets, so another rotation ends that one at once. Programs that still use it lose access.",
+      ],
+      verb: "End it and rotate",
+      work: () => rotate(keep),
+    });
   }
   const keep = { name: "keep", value: "1h", required: true, autofocus: true };
   openDialog({
@@ -140,7 +160,7 @@ function openRotateDialog(name) {
     view: () =>
       form(
         "Rotate the secret",
-        rotate,
+        submit,
         field(
           "Grace period",
           keep,

@@ -345,6 +345,10 @@ handle_key_rotate(struct command *command)
     } else {
         bytes_put_text(&text, "The old secret is no longer valid.\n");
     }
+    if (old->until_ms > command_now_ms(command))
+        bytes_printf(&text,
+                     "The secret from before the last rotation has ended now, instead of at %s.\n",
+                     command_time(old->until_ms).text);
     bytes_put_u8(&text, 0);
     set_key(command, &key, (const char *)text.data);
     bytes_fini(&text);

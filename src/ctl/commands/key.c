@@ -1,4 +1,5 @@
 /* Implements key rotate, which keeps the operator's contexts working if it replaces their secret. */
+#include "base/text/calendar.h"
 #include "ctl/cli/answer.h"
 #include "ctl/commands/commands.h"
 #include "ctl/transport/context.h"
@@ -30,6 +31,28 @@ update_contexts(const struct options *o, const struct control_reply *reply)
     }
     explicit_bzero(&key, sizeof key);
     return code;
+}
+
+void
+ctl_key_rotate_warning(const struct options *o, const char *id, struct bytes *out)
+{
+    struct options quiet = *o;
+    struct control_reply reply;
+    quiet.is_json = quiet.given[OPTION_KEEP] = quiet.given[OPTION_EXPIRES] = false;
+    /* The rotation itself reports a failure. */
+    ctl_silence(o, true);
+    enum ctl_exit code = control_request(&quiet, WORDS("key", "show", id), &reply);
+    ctl_silence(o, false);
+    if (code != CTL_DONE)
+        return;
+    uint64_t until_ms =
+        reply.exit == CTL_DONE ? reply_u64(&reply.fields, "old_secret_until_ms") : 0;
+    if (until_ms != 0) {
+        bytes_put_text(out, "Warning: the secret from before the last rotation is valid until ");
+        calendar_put(out, until_ms);
+        bytes_put_text(out, ", and another rotation ends it at once. ");
+    }
+    control_reply_fini(&reply);
 }
 
 enum ctl_exit
