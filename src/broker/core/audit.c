@@ -536,6 +536,42 @@ audit_policy_effect(struct broker *b,
     finish(b, &d);
 }
 
+static void
+audit_consumer_end(struct broker *b, const struct session *x)
+{
+    struct draft d;
+    begin(b, &d, EVENT_CONSUMER_END, x->queue);
+    json_put_u64(&d.w, "session", x->number);
+    json_put_u64(&d.w, "returned", x->unacked_count);
+    finish(b, &d);
+}
+
+static void
+audit_reschedule(struct broker *b, const struct message *m, uint64_t ready_ms)
+{
+    struct draft d;
+    char id[UUID_TEXT_SIZE + 1] = "";
+    uuid_format(&m->id, id);
+    begin(b, &d, EVENT_RESCHEDULE, m->queue);
+    json_put_string(&d.w, "id", id);
+    json_put_u64(&d.w, "ready_ms", ready_ms);
+    json_object_begin(&d.w, PREVIOUS);
+    json_put_u64(&d.w, "ready_ms", m->ready_ms);
+    json_object_end(&d.w);
+    finish(b, &d);
+}
+
+static void
+audit_backup_status(struct broker *b, const struct backup_status *status)
+{
+    struct draft d;
+    if (status->last_ms == b->state->backup.last_ms)
+        return;
+    begin(b, &d, EVENT_BACKUP_RECORD, NULL);
+    json_put_u64(&d.w, "made_ms", status->last_ms);
+    finish(b, &d);
+}
+
 void
 audit_record(struct broker *b, const struct record *record)
 {
@@ -553,6 +589,12 @@ audit_record(struct broker *b, const struct record *record)
         audit_fence(b, q, &record->fence);
     else if (record->type == RECORD_LOGIN_SET)
         audit_login(b, q, &record->login);
+    else if (record->type == RECORD_SESSION_CLOSE)
+        audit_consumer_end(b, queue_session_by_number(q, record->session.session));
+    else if (record->type == RECORD_RESCHEDULE)
+        audit_reschedule(b, queue_message(q, &record->message.id), record->message.ready_ms);
+    else if (record->type == RECORD_BACKUP_STATUS)
+        audit_backup_status(b, &record->backup);
     else if (record->type == RECORD_POLICY_SET)
         audit_policy(b, &record->policy);
     else if (record->type == RECORD_ACCESS_SET || record->type == RECORD_ACCESS_DELETE)

@@ -8,7 +8,10 @@ static void
 replicate(struct broker *b, struct backup_status status)
 {
     const struct record record = {.type = RECORD_BACKUP_STATUS, .backup = status};
+    batch_pin(b);
+    audit_record(b, &record);
     batch_apply(b, NULL, true, &record);
+    batch_unpin(b);
 }
 
 void

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "broker/backlog/delay.h"
+#include "broker/core/audit.h"
 #include "broker/core/internal.h"
 #include "broker/core/lifetime.h"
 #include "broker/core/outbox.h"
@@ -527,6 +528,12 @@ session_finish(struct broker *b, struct consumer *consumer)
     struct leader_queue *lq = consumer->lq;
     if (tree_is_linked(&consumer->in_saved))
         tree_remove(&lq->saved, &consumer->in_saved);
+    /* Only the audit event needs an fsync. */
+    batch_begin_now(b,
+                    format_has(b->state->format_version, event_action_since(EVENT_CONSUMER_END)));
+    audit_record(b, &(struct record){.type = RECORD_SESSION_CLOSE,
+                                     .queue = lq->queue->number,
+                                     .session.session = consumer->session->number});
     consumer_leave(b, consumer);
     consumer_end(b, consumer, ENDING_BY_OPERATOR);
     sessions_schedule(b, lq);

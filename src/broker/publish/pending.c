@@ -223,6 +223,11 @@ pending_job_change(struct broker *b, const struct queue *q, struct job_change *c
         pending_job_delete(b, lq, change->job_id, REMOVED_CANCELLED);
     } else {
         change->job.ready_ms = max_u64(change->at_ms, b->clock.time_ms);
+        if (change->is_audited)
+            audit_record(
+                b, &(struct record){.type = RECORD_RESCHEDULE,
+                                    .queue = q->number,
+                                    .message = {.id = m->id, .ready_ms = change->job.ready_ms}});
         reschedule(b, lq, m, change->job.ready_ms);
     }
     remember(b, lq, dedup);

@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, before, test } from "node:test";
 import { Connection } from "../lib/amqp.mjs";
+import { onTerminal } from "../lib/ctl.mjs";
 import { Client, Cluster, printed, program, until } from "../lib/harness.mjs";
 import { scrape, value } from "../lib/monitoring.mjs";
 import { HttpConnection, smqRequest, sqsRequest } from "../lib/sqs_smq.mjs";
@@ -116,11 +117,18 @@ test("an event has the previous values, and each kind of change has an event", a
   ctl("key", "create", "billing", "--allow", "a:consume", "max-links=5");
   ctl("queue", "create", "changed", "max-deliveries=7");
   ctl("schedule", "create", "tick", "--queue", "changed", "--every", "1h", "--body", "x");
+  printed("pub", "changed", "x", "--job-id", "j", "--delay", "3600", "--socket", follower.socket);
+  await cluster.subscriber(1);
   const start = String(events("audit").at(-1).number);
   ctl("key", "set", "billing", "max-links=6", "--expires", "now");
   ctl("key", "set", "billing", "--allow", "b:consume");
   ctl("queue", "set", "changed", "max-deliveries=12");
   ctl("schedule", "set", "tick", "--queue", "changed", "--every", "2h");
+  const { ready_ms } = ctl("job", "show", "changed", "j");
+  ctl("job", "reschedule", "changed", "j", "--delay", "7200");
+  ctl("consumer", "end", "demo", String(ctl("consumer", "list", "demo").sessions[0].session), "--yes");
+  ctl("backup", "expect", "1d");
+  printed("backup", join(cluster.dir, "audited.backup"), "--socket", follower.socket);
   assert.deepEqual(
     events("audit", "--after", start)
       .filter(({ action }) => !action.endsWith(".download"))
@@ -130,9 +138,25 @@ test("an event has the previous values, and each kind of change has an event", a
       ["key.set", "user", { allow: "a:consume" }],
       ["settings.set", "user", { "max-deliveries": 7 }],
       ["schedule.set", "user", { every_secs: 3600 }],
+      ["msg.reschedule", "user", { ready_ms }],
+      ["consumer.end", "user", undefined],
+      ["backup.expect", "user", undefined],
+      ["backup.record", "user", undefined],
     ],
   );
   assert.match(lines("audit", "changed").join(), / max-deliveries=12 previous\.max-deliveries=7,/);
+});
+
+test("a rotation warns before it ends the grace period of an earlier one", async () => {
+  const rotate = ["key", "rotate", "turning", "--keep", "60", "--socket", follower.socket];
+  ctl("key", "create", "turning", "--allow", "a:consume");
+  const first = await onTerminal(rotate, 200, [["[y/N]", "y\n"]]);
+  assert.doesNotMatch(first.out, /Warning|has ended now/);
+  const promised = ctl("key", "show", "turning").old_secret_until_ms;
+  const second = await onTerminal(rotate, 200, [["[y/N]", "n\n"]]);
+  assert.match(second.out, /Warning: the secret from before the last rotation is valid until 2.*ends it at once/);
+  assert.equal(ctl("key", "show", "turning").old_secret_until_ms, promised);
+  assert.match(printed(...rotate, "--yes"), /has ended now, instead of at 2/);
 });
 
 test("A1 a queue's administrator sees only that queue's events, and invalid queries are rejected", async () => {
