@@ -171,6 +171,15 @@ print_values(struct bytes *out, const struct stats_series *series)
 }
 
 static void
+print_outages(struct bytes *out, const struct stats_series *series)
+{
+    for (uint32_t i = 0; i < series->outage_count; i++)
+        bytes_printf(out, "\nthe cluster had no leader from %s to %s",
+                     command_time(series->outages[i].from_ms).text,
+                     command_time(series->outages[i].to_ms).text);
+}
+
+static void
 reply(struct command *command, struct history *h)
 {
     stats_series_sum_up(&h->series);
@@ -195,6 +204,7 @@ reply(struct command *command, struct history *h)
     put_values(&w, &h->series);
     json_object_end(&w);
     print_values(&command->text, &h->series);
+    print_outages(&command->text, &h->series);
     if (command->options.queue == NULL)
         bytes_printf(&command->text, "\nthis is the sum of all queues (%" PRIu64 ")",
                      h->busiest.offered);
