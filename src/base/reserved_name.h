@@ -1,5 +1,5 @@
 /* Defines the names of the queues and topics that the broker creates for AMQP links
- * (decision "temporary queues") and for delayed exchanges. Clients and operators cannot create a queue
+ * (decision "temporary queues"), delayed exchanges and the trash. Clients and operators cannot create a queue
  * or topic with such a name, so the name alone tells every node and thread which rules apply. Each such
  * object belongs to the virtual host of its link or exchange. The functions take stored names
  * (base/text/virtual_host.h), and any thread may call them. */
@@ -15,6 +15,7 @@
 #define SUBSCRIBER_PREFIX      RESERVED_PREFIX "sub."
 #define DURABLE_PREFIX         RESERVED_PREFIX "durable."
 #define HOLDING_PREFIX         RESERVED_PREFIX "delayed."
+#define BIN_PREFIX             RESERVED_PREFIX "trash."
 
 static inline bool
 name_is_reserved(struct slice name)
@@ -53,6 +54,13 @@ name_is_holding(struct slice name)
     return !name_is_topic(name) && slice_begins_with(virtual_host_split(name).name, HOLDING_PREFIX);
 }
 
+/* Returns true for a bin of the trash (queue/trash/trash.h). */
+static inline bool
+name_is_bin(struct slice name)
+{
+    return !name_is_topic(name) && slice_begins_with(virtual_host_split(name).name, BIN_PREFIX);
+}
+
 /* Returns true for a queue that gets its messages only from its own topic or exchange. */
 static inline bool
 name_has_fixed_source(struct slice name)
@@ -66,6 +74,7 @@ enum queue_purpose {
     PURPOSE_ORDINARY,
     PURPOSE_TEMPORARY,
     PURPOSE_HOLDING,
+    PURPOSE_BIN,
     PURPOSE_SUBSCRIBER, /* This and the next value are the queues of subscribers to a topic. */
     PURPOSE_DURABLE_SUBSCRIBER,
 };
@@ -77,6 +86,8 @@ name_purpose(struct slice name)
         return name_is_durable(name) ? PURPOSE_DURABLE_SUBSCRIBER : PURPOSE_SUBSCRIBER;
     if (name_is_holding(name))
         return PURPOSE_HOLDING;
+    if (name_is_bin(name))
+        return PURPOSE_BIN;
     return name_is_reserved(name) ? PURPOSE_TEMPORARY : PURPOSE_ORDINARY;
 }
 

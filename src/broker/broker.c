@@ -304,6 +304,8 @@ broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms)
      * snapshot would never begin, and all requests would wait for it. */
     if (!b->is_quiet)
         scheduler_run(b, fire_cb);
+    if (b->state->trash.bins.count > 0)
+        trash_bounds_tick(b);
     work_start(b, WORK_STORAGE, "page-out");
     page_out_tick(b);
     if (b->disk.is_trim_due && !b->is_quiet) {
@@ -340,7 +342,7 @@ broker_deadline(const struct broker *b)
         return UINT64_MAX;
     if (!list_is_empty(&b->dirty))
         return b->clock.mono_ms;
-    uint64_t at = scheduler_deadline(b);
+    uint64_t at = min_u64(scheduler_deadline(b), trash_bounds_deadline_ms(b));
     if (b->is_quiet)
         at = max_u64(at, b->clock.mono_ms + 1);
     if (b->pager.has_work || b->disk.spools.next != 0 || b->disk.archives.next != 0)

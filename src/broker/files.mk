@@ -143,6 +143,8 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/tenant/publish_rate.c src/broker/tenant/publish_rate.h \
 	src/broker/tenant/quota.c src/broker/tenant/quota.h \
 	src/broker/tenant/storage_quota.c src/broker/tenant/storage_quota.h \
+	src/broker/publish/unroutable.c src/broker/publish/unroutable.h \
+	src/broker/trash/trash_bounds.c src/broker/trash/trash_bounds.h \
 	src/broker/topic/archive.h \
 	src/broker/topic/archive_trim.c src/broker/topic/archive_trim.h \
 	src/broker/topic/backfill.c src/broker/topic/backfill.h \

@@ -114,6 +114,8 @@ put_fields(struct json_writer *w,
     const struct slice publisher_id = outcome_publisher_id(m, buffer);
     if (m->fields.job_size == 0 && publisher_id.size > 0)
         json_put_text(w, "publisher_id", publisher_id);
+    if (q->bin != NULL && o->description.routing_key.size > 0)
+        json_put_text(w, "routing_key", o->description.routing_key);
     if (state != BROWSE_DEAD && m->delivery.retries > 0)
         json_put_u64(w, "retries", m->delivery.retries);
     if (state == BROWSE_DELAYED || state == BROWSE_RETRYING)
@@ -187,6 +189,8 @@ static uint64_t
 total_of(const struct state *s, const struct broker *b, const struct search *search)
 {
     struct queue_sample f = {0};
+    if (search->queue->bin != NULL)
+        return search->queue->counts.messages;
     sample_read_queue(&f, s, b, search->queue, broker_cluster_time_ms(b));
     const uint64_t totals[BROWSE_STATES] = {f.waiting, f.delayed, f.retrying, f.in_flight, f.dead};
     return totals[search->state];
@@ -215,7 +219,8 @@ put_message_cb(void *ctx, struct message *m)
         page->read_bytes >= SEARCH_BYTES_MAX)
         return SCAN_STOP;
     page->scanned++;
-    if (state_of(search->queue, m, page->now_ms) == search->state) {
+    /* A bin shows its messages in every state. */
+    if (search->queue->bin != NULL || state_of(search->queue, m, page->now_ms) == search->state) {
         page->unseen--;
         page->read_bytes += match_cost_bytes(m);
         page->found += put_if_matching(page->w, page->b, search, m);
@@ -269,7 +274,7 @@ browse_put_page(struct json_writer *w,
     struct scan_progress progress;
     json_put_string(w, "queue", q->name);
     json_put_string(w, "state", STATE_NAMES[search->state]);
-    if (search->state == BROWSE_DEAD && search->may_read_shared) {
+    if (search->state == BROWSE_DEAD && search->may_read_shared && q->bin == NULL) {
         range = scan_range_of_all_dead(s, q);
         page.unseen = queue_dead_letters(s, q); /* This includes those of other sources. */
     }

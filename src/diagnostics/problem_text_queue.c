@@ -23,6 +23,7 @@
 #include "queue/policy.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
+#include "queue/trash/trash.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -951,6 +952,11 @@ dropped(struct problem_text *s, const struct problem_subject *of)
     bytes_printf(&s->text, "The queue deleted %s that nobody had finished, most recently %s ago.",
                  phrase_counted(drops.count, "message").text,
                  phrase_duration(sample_age_ms(drops.last_ms, of->now_ms)).text);
+    if (trash_accepts(q, TRASH_EXPIRED))
+        advise(s, of,
+               q->purpose == PURPOSE_HOLDING
+                   ? "'holdfastctl trash list' shows the messages that can be restored. "
+                   : "'holdfastctl trash restore NAME --all' restores the durable ones. ");
     if (q->purpose == PURPOSE_HOLDING && drops.rules == 1u << DROP_DEAD_ROUTE) {
         bytes_put_text(&s->cause, "When they became due, their delayed exchange did not exist, or "
                                   "had no binding for them.");

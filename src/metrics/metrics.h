@@ -133,6 +133,7 @@ struct metrics {
         struct store_status store;
         uint64_t segments; /* The number and total size of the segments in the manifest. */
         uint64_t segment_bytes;
+        uint64_t trash_bytes; /* In memory and on disk. The numbers above omit the trash. */
         uint64_t budget_bytes;
         uint64_t read_wait_ms;
     } backlog;

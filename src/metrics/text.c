@@ -318,6 +318,9 @@ put_backlog(struct prom *p, const struct metrics *m)
                 m->backlog.segments);
     prom_single(p, "holdfast_backlog_bytes", PROM_GAUGE,
                 "Size of the backlog segments of all queues.", m->backlog.segment_bytes);
+    prom_single(p, "holdfast_trash_bytes", PROM_GAUGE,
+                "Size of the messages in the trash, in memory and on disk.",
+                m->backlog.trash_bytes);
     prom_single(p, "holdfast_statistics_discarded_rows_total", PROM_COUNTER,
                 "Statistics and usage rows that this leader had no space to store.",
                 m->stats_discarded);

@@ -34,6 +34,14 @@ _Static_assert(CLUSTER_CLOCK_SKEW_MS == PROBLEM_SKEW_MS,
 
 /* --- Health --- */
 
+/* The trash shrinks as the disk fills, so it counts as free space. */
+static uint64_t
+free_without_trash(const struct node *n, const struct disk_status *disk)
+{
+    return min_u64(disk->free_bytes + replica_state(n->replica)->trash.file_bytes,
+                   disk->capacity_bytes);
+}
+
 static const char *const HEALTH_NAMES[HEALTH_COUNT] = {
     [HEALTH_DISK_BYTES] = "disk_bytes",
     [HEALTH_DISK_FREE_BYTES] = "disk_free_bytes",
@@ -162,7 +170,7 @@ collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
     disk_get_status(n->disk, &disk);
     bool is_known = disk.free_bytes <= disk.capacity_bytes;
     health[HEALTH_DISK_BYTES] = is_known ? disk.capacity_bytes : 0;
-    health[HEALTH_DISK_FREE_BYTES] = is_known ? disk.free_bytes : 0;
+    health[HEALTH_DISK_FREE_BYTES] = is_known ? free_without_trash(n, &disk) : 0;
     health[HEALTH_DISK_LOSS_BYTES] = is_known ? n->diagnostics.forecast.loss_bytes : 0;
     health[HEALTH_DISK_FULL] = rlog_is_full(rlog);
     health[HEALTH_LACKS_INODES] = disk.lacks_inodes;
@@ -463,7 +471,8 @@ measure_disk(struct node *n, uint64_t now_ms)
     struct disk_status disk;
     disk_get_status(n->disk, &disk);
     if (disk.free_bytes <= disk.capacity_bytes) /* Otherwise the free space is unknown. */
-        forecast_add(&n->diagnostics.forecast, now_ms, disk.free_bytes, disk.log_bytes);
+        forecast_add(&n->diagnostics.forecast, now_ms, free_without_trash(n, &disk),
+                     disk.log_bytes);
 }
 
 static void

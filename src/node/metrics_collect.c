@@ -11,6 +11,8 @@
 #include "node/bootstrap.h"
 #include "node/members.h"
 #include "node/node.h"
+#include "queue/backlog/backlog.h"
+#include "queue/trash/trash.h"
 #include "replica/storage.h"
 
 #include <inttypes.h>
@@ -127,13 +129,16 @@ metrics_collect(struct node *n, struct metrics *m)
     m->backup = s->backup;
     m->cluster_time_ms = (uint64_t)((int64_t)node_wall_ms() - m->replica.node_skew_ms);
     m->backlog.store = *storage_status(n->replica, STORE_BACKLOG);
-    m->backlog.segments = s->backlog_segments;
-    m->backlog.segment_bytes = s->backlog_bytes;
+    m->backlog.segments = backlog_live_segments(s);
+    m->backlog.segment_bytes = s->backlog_bytes - s->trash.file_bytes;
+    m->backlog.trash_bytes = s->trash.file_bytes;
+    BIN_FOREACH (bin, s)
+        m->backlog.trash_bytes += queue_resident_bytes(bin);
     m->backlog.budget_bytes = broker_resident_budget(b);
     m->backlog.read_wait_ms = broker_page_in_wait_ms(b);
     disk_get_status(n->disk, &m->disk);
-    m->disk_full_in_ms =
-        forecast_full_in_ms(m->disk.free_bytes, n->diagnostics.forecast.loss_bytes);
+    m->disk_full_in_ms = forecast_full_in_ms(m->disk.free_bytes + s->trash.file_bytes,
+                                             n->diagnostics.forecast.loss_bytes);
     net_get_counts(n->net, &m->net);
     m->net.auth_failures_total[AUTH_WEBSOCKET] += auth_failure_count(n->auth);
     m->memory = n->memory;

@@ -67,8 +67,8 @@ check_files(const struct backlog_check *check,
     uint32_t damaged = 0;
     for (size_t i = 0; i < listing->segment_count; i++) {
         const struct listed_segment *s = &listing->segments[i];
-        const struct queue *q = state_queue(state, s->name.queue);
-        const struct backlog_segment *g = q == NULL ? NULL : backlog_find(q, s->name.id);
+        const struct backlog_segment *g = backlog_find_file(state, s->name.queue, s->name.id);
+        const struct queue *q = g == NULL ? NULL : state_queue(state, g->queue);
         if (g == NULL || (check->entries == NULL && data_segment_is_absent(&files, s)))
             continue;
         const char *fault = NULL;

@@ -17,6 +17,7 @@
 #include "queue/stats_history.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/subscription.h"
+#include "queue/trash/trash.h"
 #include "queue/undo_records.h"
 #include "queue/work_steps.h"
 
@@ -57,9 +58,10 @@ queue_create(struct state *s,
 }
 
 void
-queue_delete(struct state *s, struct queue *q)
+queue_delete(struct state *s, struct queue *q, enum trash_cause cause)
 {
     queue_drop_volatile(s, q);
+    trash_take_queue(s, q, cause);
     subscriptions_release(s, q);
     struct undo_record *undo = undo_log_add(s, UNDO_QUEUE_GONE);
     index_remove_queue(s, q);

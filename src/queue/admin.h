@@ -13,9 +13,9 @@ struct queue *queue_create(struct state *s,
                            uint64_t number,
                            const struct record_queue_create *create,
                            uint64_t now_ms);
-/* Deletes a queue. Its durability-0 messages are freed immediately, so a rollback
- * restores the queue without them. */
-void queue_delete(struct state *s, struct queue *q);
+/* Deletes a queue, and moves its durable messages to the trash if that accepts them for this cause.
+ * Its durability-0 messages are freed immediately, so a rollback restores the queue without them. */
+void queue_delete(struct state *s, struct queue *q, enum trash_cause cause);
 
 /* Replaces the queue's credentials for the role set->role. The old credentials remain
  * valid until set->keep_until_ms, or are revoked immediately if that is 0. */

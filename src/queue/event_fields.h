@@ -130,6 +130,8 @@ enum events_list {
     X(EVENT_POLICY_APPLY, 1, "policy.apply", EVENTS_AUDIT) \
     X(EVENT_HOST_SET, 1, "vhost.set", EVENTS_AUDIT) \
     X(EVENT_HOST_DELETE, 1, "vhost.delete", EVENTS_AUDIT) \
+    X(EVENT_QUEUE_ENDED, 2, "queue.ended", EVENTS_NOTIFICATIONS) \
+    X(EVENT_TRASH_DELETE, 2, "trash.delete", EVENTS_AUDIT) \
     X(EVENT_CONSUMER_END, 2, "consumer.end", EVENTS_AUDIT) \
     X(EVENT_STEP_DOWN, 2, "cluster.step_down", EVENTS_AUDIT) \
     X(EVENT_RESCHEDULE, 2, "msg.reschedule", EVENTS_AUDIT) \

@@ -27,6 +27,10 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/stats_history.c src/queue/stats_history.h \
 	src/queue/subset.c src/queue/subset.h \
 	src/queue/task.c src/queue/task.h \
+	src/queue/trash/bins.c src/queue/trash/bins.h \
+	src/queue/trash/trash.c src/queue/trash/trash.h \
+	src/queue/trash/trash_fields.h \
+	src/queue/trash/trash_format.c \
 	src/queue/undo.c src/queue/undo.h \
 	src/queue/undo_records.h \
 	src/queue/work_steps.h \

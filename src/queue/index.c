@@ -30,8 +30,10 @@
 #include "queue/shared_settings.h"
 #include "queue/stats_history.h"
 #include "queue/tenant/tenant.h"
+#include "queue/topic/shared.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
+#include "queue/trash/trash.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -51,6 +53,21 @@ message_waiting_position(const struct message *m, uint64_t order, uint64_t ready
     return position;
 }
 
+/* Works like add_counts() for the accounts alone. */
+static inline void
+charge_accounts(const struct queue *q, const struct message *m, uint64_t sign)
+{
+    uint64_t id = message_account(q, m);
+    uint64_t shared_bytes = sign * message_shared_bytes(m);
+    account_add(q->accounts, id, ACCOUNT_MESSAGES, sign * message_cost_bytes(m) - shared_bytes);
+    account_add(q->accounts, id, ACCOUNT_HEADROOM, sign * message_headroom_bytes(m));
+    if (shared_bytes == 0)
+        return;
+    account_add(q->accounts, id, ACCOUNT_COPIES, shared_bytes);
+    if (q->bin != NULL)
+        share_count(q->state, m, 0, (uint32_t)sign);
+}
+
 /* Adds the message to the counters if sign is 1. If sign is UINT64_MAX, the unsigned arithmetic
  * subtracts it. */
 static inline void
@@ -67,10 +84,7 @@ add_counts(struct queue *q, const struct message *m, uint64_t sign)
     q->counts.memory_bytes += bytes;
     q->counts.shared_bytes += shared_bytes;
     q->state->messages_bytes += bytes - shared_bytes;
-    account_add(q->accounts, m->fields.account, ACCOUNT_MESSAGES, bytes - shared_bytes);
-    account_add(q->accounts, m->fields.account, ACCOUNT_HEADROOM, sign * message_headroom_bytes(m));
-    if (shared_bytes != 0)
-        account_add(q->accounts, m->fields.account, ACCOUNT_COPIES, shared_bytes);
+    charge_accounts(q, m, sign);
 }
 
 /* Works like add_counts() for the counters of waiting messages. */
@@ -268,6 +282,19 @@ move_ids(struct message *m, struct queue *q, enum message_state to)
         tree_insert(new_ids, &m->in_ids);
 }
 
+/* Notes that m moves from its queue to `to`. No receipt handle finds a message in the trash. */
+static void
+note_departure(const struct message *m, const struct queue *to)
+{
+    struct queue *from = m->queue;
+    queue_request_scan(from);
+    if (from->bin != NULL || to->bin != NULL)
+        return;
+    raise_max_id(&from->max_moved_id, &m->id);
+    if (from->moved_to != to->number)
+        from->moved_to = from->moved_to == 0 ? to->number : UINT64_MAX;
+}
+
 void
 index_move_message(struct message *m, const struct message_position *to)
 {
@@ -277,14 +304,10 @@ index_move_message(struct message *m, const struct message_position *to)
         keys_leave(m->queue, m, to);
     unlink_from_state(m->queue, m);
     move_ids(m, q, to->state);
-    if (q != m->queue && m->state != MESSAGE_NONE) {
-        raise_max_id(&m->queue->max_moved_id, &m->id);
-        if (m->queue->moved_to != q->number)
-            m->queue->moved_to = m->queue->moved_to == 0 ? q->number : UINT64_MAX;
-        queue_request_scan(m->queue);
-    }
+    if (q != m->queue && m->state != MESSAGE_NONE)
+        note_departure(m, q);
     queue_request_scan(q);
-    if (to->delivery.lease > 0 && to->state != MESSAGE_NONE &&
+    if (to->delivery.lease > 0 && to->state != MESSAGE_NONE && q->bin == NULL &&
         (q != m->queue || m->state == MESSAGE_NONE))
         handle_index_add(q->state, m);
     m->queue = q;
@@ -525,18 +548,41 @@ report_change(struct state *s, struct queue *q, enum queue_change change)
         s->queue_cb(s->queue_ctx, q, change);
 }
 
+/* Adds the contents of q to the state's counters if sign is 1, and subtracts them if sign is
+ * UINT64_MAX. */
+static void
+count_contents(struct state *s, const struct queue *q, uint64_t sign)
+{
+    s->messages_bytes += sign * (queue_resident_bytes(q) - q->counts.shared_bytes);
+    s->backlog_segments += sign * q->segments.count;
+    s->backlog_bytes += sign * q->counts.segment_bytes;
+    s->stats_segments += sign * q->stats_segments.count;
+    s->stats_bytes += sign * q->stats_bytes;
+    s->dedups += sign * q->dedups.count;
+    s->producers += sign * q->producers.count;
+    s->producers_bytes += sign * q->producers_bytes;
+}
+
 void
 index_add_queue(struct state *s, struct queue *q)
 {
+    map_insert(&s->by_number, &q->in_by_number, map_hash_serial(q->number));
+    s->deleted_queues -= q->is_deleted;
+    q->is_deleted = false;
+    q->state = s;
+    q->accounts = &s->accounts;
+    q->work_steps = &s->work_steps;
+    q->pins++;
+    count_contents(s, q, 1);
+    if (q->bin != NULL) {
+        trash_index_bin(s, q);
+        return;
+    }
     struct queue *next = state_queue_resume(s, q->number);
     list_insert_before(next == NULL ? &s->queues.head : &next->in_state, &q->in_state);
     tree_insert(&s->numbers, &q->in_numbers);
     map_insert(&s->by_name, &q->in_by_name, map_hash(q->name, strlen(q->name)));
-    map_insert(&s->by_number, &q->in_by_number, map_hash_serial(q->number));
     tree_insert(&s->names, &q->in_names);
-    s->deleted_queues -= q->is_deleted;
-    q->is_deleted = false;
-    q->state = s;
     if (q->topic != NULL) /* A listing may have taken the deletion that is now rolled back. */
         q->topic->is_changed = false;
     for (enum subset subset = 0; subset < SUBSETS; subset++)
@@ -545,18 +591,7 @@ index_add_queue(struct state *s, struct queue *q)
     update_dead_sources(s, q);
     senders_update(s, q);
     schedules_index_queue(q);
-    q->accounts = &s->accounts;
-    q->work_steps = &s->work_steps;
     subscriptions_connect(s, q, true);
-    s->messages_bytes += queue_resident_bytes(q) - q->counts.shared_bytes;
-    s->backlog_segments += q->segments.count;
-    s->backlog_bytes += q->counts.segment_bytes;
-    s->stats_segments += q->stats_segments.count;
-    s->stats_bytes += q->stats_bytes;
-    s->dedups += q->dedups.count;
-    s->producers += q->producers.count;
-    s->producers_bytes += q->producers_bytes;
-    q->pins++;
     s->queue_count++;
     q->tenant->usage[QUOTA_QUEUES]++;
     s->queue_cache_version++;
@@ -567,12 +602,18 @@ void
 index_remove_queue(struct state *s, struct queue *q)
 {
     assert(!q->is_deleted && q->pins > 0);
+    map_remove(&s->by_number, &q->in_by_number);
+    q->is_deleted = true;
+    s->deleted_queues++;
+    count_contents(s, q, UINT64_MAX);
+    if (q->bin != NULL) {
+        trash_index_bin(s, q);
+        return;
+    }
     tree_remove(&s->numbers, &q->in_numbers);
     list_remove(&q->in_state);
     map_remove(&s->by_name, &q->in_by_name);
-    map_remove(&s->by_number, &q->in_by_number);
     tree_remove(&s->names, &q->in_names);
-    q->is_deleted = true;
     for (enum subset subset = 0; subset < SUBSETS; subset++)
         subset_update(q, subset);
     if (q->topic != NULL)
@@ -581,19 +622,10 @@ index_remove_queue(struct state *s, struct queue *q)
     update_dead_sources(s, q);
     senders_update(s, q);
     schedules_index_queue(q);
-    s->deleted_queues++;
     raise_max_id(&s->max_untracked_id, &q->max_moved_id);
     s->queue_count--;
     q->tenant->usage[QUOTA_QUEUES]--;
     subscriptions_connect(s, q, false);
-    s->messages_bytes -= queue_resident_bytes(q) - q->counts.shared_bytes;
-    s->backlog_segments -= q->segments.count;
-    s->backlog_bytes -= q->counts.segment_bytes;
-    s->stats_segments -= q->stats_segments.count;
-    s->stats_bytes -= q->stats_bytes;
-    s->dedups -= q->dedups.count;
-    s->producers -= q->producers.count;
-    s->producers_bytes -= q->producers_bytes;
     s->queue_cache_version++;
     report_change(s, q, QUEUE_REMOVED);
 }
@@ -634,11 +666,7 @@ free_messages(struct state *s, struct tree *ids)
         chain = chain->next;
         if (m->is_in_handle_index)
             handle_index_remove(s, m);
-        account_add(&s->accounts, m->fields.account, ACCOUNT_COPIES,
-                    -(uint64_t)message_shared_bytes(m));
-        account_add(&s->accounts, m->fields.account, ACCOUNT_MESSAGES,
-                    message_shared_bytes(m) - message_cost_bytes(m));
-        account_add(&s->accounts, m->fields.account, ACCOUNT_HEADROOM, -message_headroom_bytes(m));
+        charge_accounts(m->queue, m, UINT64_MAX);
         if (m->state == MESSAGE_UNACKED || m->state == MESSAGE_LEASED)
             account_add(&s->accounts, m->fields.account, ACCOUNT_IN_FLIGHT,
                         -(uint64_t)m->body->size);
@@ -688,8 +716,9 @@ queue_unpin(struct state *s, struct queue *q)
     shared_settings_put(s, q->settings);
     stats_history_free(q->stats);
     stats_history_free(q->usage);
-    if (q->tenant != NULL) /* A queue from a corrupt snapshot may have none. */
+    if (q->tenant != NULL && q->bin == NULL) /* A queue from a corrupt snapshot may have none. */
         account_add(&s->accounts, q->tenant->account, ACCOUNT_QUEUES, -(uint64_t)QUEUE_COST_BYTES);
     tenant_put(s, q->tenant);
+    mem_free(q->bin);
     mem_free(q);
 }

@@ -29,7 +29,7 @@ struct message_position {
     uint8_t dead_reason;
     uint8_t priority; /* The level, or 0 if the message keeps its level. */
     /* The next two fields describe the change for the ledger (queue/message/ledger.h). */
-    uint8_t removal;   /* For MESSAGE_NONE, an enum removal_reason. */
+    uint8_t removal;   /* For MESSAGE_NONE or a bin, an enum removal_reason. */
     bool is_uncounted; /* True if the queue also holds the message in another form. */
     bool has_outcome;  /* True if the change adds an outcome (queue/message/outcomes.h). */
     uint8_t outcome_dead_reason; /* An enum dead_reason if the change dead-letters the message. */

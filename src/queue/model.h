@@ -15,6 +15,7 @@
 #include "queue/record/record.h"
 #include "queue/subset.h"
 
+struct bin;
 struct dedup;
 struct job_index;
 struct stats_history;
@@ -350,6 +351,7 @@ struct queue {
     /* The schedules (queue/jobs/schedule.h), or NULL if there are none. */
     struct schedule_set *schedules;
     struct topic *topic; /* NULL unless this is a topic. */
+    struct bin *bin;     /* NULL unless this is a bin of the trash (queue/trash/trash.h). */
     /* The number of subscriptions that deliver to this queue (queue/topic/subscription.h). */
     uint32_t subscription_count;
     /* True if this is a dedicated queue, which was created together with a subscription and
@@ -443,6 +445,13 @@ static inline uint64_t
 message_cost_bytes(const struct message *m)
 {
     return (uint64_t)m->body->size + m->history_bytes + MESSAGE_COST_BYTES;
+}
+
+/* Returns the account (queue/tenant/account.h) that is charged for m while it is in q. */
+static inline uint64_t
+message_account(const struct queue *q, const struct message *m)
+{
+    return q->bin == NULL ? m->fields.account : 0;
 }
 
 /* Returns the size that counts towards max-length-bytes. A job counts with all its contents,

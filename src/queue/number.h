@@ -1,7 +1,7 @@
 /* Defines the range and the encoding of queue numbers. Any thread may call the functions.
  *
  * A number is never reused, because files, dead letters, events and logins refer to queues that may
- * have been deleted. The range lasts for 89 years at 100,000 new queues per second.
+ * have been deleted. The range lasts for 88 years at 100,000 new queues per second.
  *
  * Every record has a queue number, so a number below 2^31 takes only 4 bytes. A higher number has
  * the top bit of those bytes set, and 4 more bytes with the number divided by 2^31. */
@@ -12,6 +12,8 @@
 
 /* All queue numbers are below this value. */
 #define QUEUE_NUMBER_LIMIT ((UINT64_C(1) << 48) - 1)
+/* The numbers from this one on belong to the bins of the trash (queue/trash/trash.h). */
+#define BIN_FIRST_NUMBER   ((UINT64_C(1) << 48) - (UINT64_C(1) << 40))
 #define QUEUE_NUMBER_WIDE  (UINT32_C(1) << 31)
 
 /* Returns by how many bytes the encoding of the number exceeds 4 bytes. */

@@ -58,7 +58,7 @@ void message_release(struct state *s, struct message *m, uint64_t order, uint64_
 void message_redrive(
     struct state *s, struct message *m, struct queue *to, uint64_t order, uint64_t now_ms);
 /* Removes a message in any state, and counts it in its queue's ledger (queue/message/ledger.h). The
- * caller must not access m afterwards. */
+ * reason decides whether it enters the trash. The caller must not access m afterwards. */
 void message_remove(struct state *s, struct message *m, enum removal_reason reason);
 /* Makes a waiting message ready at now_ms, with this order number. */
 void message_promote(struct state *s, struct message *m, uint64_t order, uint64_t now_ms);

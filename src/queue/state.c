@@ -17,6 +17,7 @@
 #include "queue/tenant/tenant.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
+#include "queue/trash/trash.h"
 #include "queue/undo.h"
 
 #include <assert.h>
@@ -39,6 +40,7 @@ state_new(void)
     subscriptions_init(s);
     schedules_init(s);
     tenants_init(s);
+    trash_init(s);
     map_init(&s->shared_settings);
     access_init(s);
     policies_init(s);
@@ -52,11 +54,18 @@ state_new(void)
     return s;
 }
 
-/* Frees the last queue, and returns the number of subscriptions that this has visited. */
-static uint32_t
-free_last(struct state *s)
+/* Returns the queue or bin that is freed next, or NULL. */
+static struct queue *
+next_to_free(const struct state *s)
 {
-    struct queue *q = CONTAINER_OF(s->queues.head.prev, struct queue, in_state);
+    return list_is_empty(&s->queues) ? trash_bin_from(s, 0)
+                                     : CONTAINER_OF(s->queues.head.prev, struct queue, in_state);
+}
+
+/* Frees a queue, and returns the number of subscriptions that this has visited. */
+static uint32_t
+free_queue(struct state *s, struct queue *q)
+{
     uint32_t count = q->topic != NULL ? q->topic->subscription_count : q->subscription_count;
     index_remove_queue(s, q);
     queue_unpin(s, q);
@@ -74,8 +83,8 @@ state_free(struct state *s)
         state_drop_volatile(s);
         undo_log_rollback(s);
     }
-    while (!list_is_empty(&s->queues))
-        (void)free_last(s);
+    for (struct queue *q; (q = next_to_free(s)) != NULL;)
+        (void)free_queue(s, q);
     assert(s->handles.count == 0);
     job_index_free_step(s, UINT64_MAX);
     subscriptions_free_step(s, UINT64_MAX);
@@ -98,8 +107,7 @@ state_free_step(struct state *s, uint32_t objects)
 {
     assert(s->snapshot == NULL && s->undo_log == NULL);
     s->queue_cb = NULL; /* The queues live on in the state that has replaced s. */
-    for (; objects > 0 && !list_is_empty(&s->queues); objects--) {
-        struct queue *q = CONTAINER_OF(s->queues.head.prev, struct queue, in_state);
+    for (struct queue *q; objects > 0 && (q = next_to_free(s)) != NULL; objects--) {
         struct tree_node *first = tree_first(q->messages.count > 0 ? &q->messages : &q->dead);
         if (first != NULL)
             message_remove(s, CONTAINER_OF(first, struct message, in_ids), REMOVED_DELETED);
@@ -110,7 +118,7 @@ state_free_step(struct state *s, uint32_t objects)
         else if (q->jobs != NULL)
             job_index_drop(s, q);
         else
-            objects -= (uint32_t)min_u64(free_last(s), objects - 1);
+            objects -= (uint32_t)min_u64(free_queue(s, q), objects - 1);
     }
     subscriptions_free_step(s, (uint64_t)objects * SUBSCRIPTION_COST_BYTES);
     if (objects == 0 || s->dropped_subscriptions != NULL)

@@ -81,13 +81,25 @@ struct node_outcomes {
     uint64_t clock_ms;   /* Leader only. The cluster time, for durability-0 messages. */
 };
 
+/* The bins of the trash (queue/trash/trash.h). */
+struct trash {
+    struct tree bins;      /* Ordered by number, with the node queue.in_numbers. */
+    struct tree by_key;    /* Ordered by source and cause, with the node queue.in_names. */
+    uint64_t next_number;  /* The number for the next new bin. */
+    uint64_t segments;     /* The bins' part of state.backlog_segments. */
+    uint64_t file_bytes;   /* The bins' part of state.backlog_bytes. */
+    struct tenant *tenant; /* The tenant of all bins. */
+    bool is_changed;       /* Set with bin.is_changed. Not replicated. */
+};
+
 enum queue_change { QUEUE_ADDED, QUEUE_CONFIGURED, QUEUE_REMOVED };
 
 struct state {
     struct tree numbers; /* Finds a position in `queues`. */
     struct list queues;  /* Ordered by queue number. */
     struct map by_name;
-    struct map by_number;
+    struct map by_number; /* Also has the bins. */
+    struct trash trash;
     /* The queues that have running or ended tasks, ordered by name. */
     struct tree task_queues;
     struct tree names; /* The queues, ordered by name. */
@@ -261,7 +273,7 @@ void state_apply_record(struct state *s, const struct record *record, uint64_t t
  * nothing if index is not above s->applied. */
 void state_skip(struct state *s, uint64_t index);
 
-/* Returns the queue with this number, or NULL. */
+/* Returns the queue or bin with this number, or NULL. */
 struct queue *state_queue(const struct state *s, uint64_t number);
 
 /* Returns the queue or topic with exactly this stored name (base/topic_name.h), or NULL. */

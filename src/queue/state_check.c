@@ -16,6 +16,7 @@
 #include "queue/stats_history.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
+#include "queue/trash/trash.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -315,17 +316,19 @@ static bool
 check_queue(const struct state *s, const struct queue *q, char *fault)
 {
     struct walk walk = {.fault = fault, .queue = q};
-    if (q->number == 0 || q->number >= s->next_queue)
+    if (q->bin == NULL && (q->number == 0 || q->number >= s->next_queue))
         return fails(&walk, "the queue number must be above 0 and below %" PRIu64, s->next_queue);
     if (q->is_deleted || q->pins == 0)
         return fails(&walk, "the queue is deleted or has no pin (%" PRIu32 ")", q->pins);
-    if (state_queue(s, q->number) != q || state_queue_by_name(s, slice_from_text(q->name)) != q)
+    if (state_queue(s, q->number) != q ||
+        state_queue_by_name(s, slice_from_text(q->name)) != (q->bin == NULL ? q : NULL))
         return fails(&walk, "the queue cannot be found by its number or name");
     return check_messages(&walk, &q->messages, false) && check_messages(&walk, &q->dead, true) &&
            check_waiting(&walk) && check_leased(&walk) && check_module(&walk, keys_check(q)) &&
-           check_module(&walk, key_plan_check(q)) && check_sessions(&walk) && check_dedups(&walk) &&
-           check_module(&walk, producers_find_fault(q)) && check_segments(&walk) &&
-           check_counts(&walk) && check_module(&walk, job_index_find_fault(q)) &&
+           (q->bin != NULL || check_module(&walk, key_plan_check(q))) && check_sessions(&walk) &&
+           check_dedups(&walk) && check_module(&walk, producers_find_fault(q)) &&
+           check_segments(&walk) && check_counts(&walk) &&
+           check_module(&walk, job_index_find_fault(q)) &&
            (ledger_is_balanced(q) || fails(&walk, "the ledger is not balanced"));
 }
 
@@ -350,6 +353,8 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
                          last);
         last = q->number;
         count++;
+    }
+    QUEUE_AND_BIN_FOREACH (q, s) {
         bytes += queue_resident_bytes(q) - q->counts.shared_bytes;
         segments += q->segments.count + q->stats_segments.count;
         segment_bytes += q->counts.segment_bytes + q->stats_bytes;
@@ -366,6 +371,7 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
     }
     return check_module(&walk, subscriptions_find_fault(s)) &&
            check_module(&walk, accounts_find_fault(s)) &&
+           check_module(&walk, trash_find_fault(s)) &&
            check_count(&walk, "queues", s->queue_count, count) &&
            check_count(&walk, "bytes of all queues", s->messages_bytes, bytes) &&
            check_count(&walk, "deduplication ids of all queues", s->dedups, dedups) &&
@@ -377,7 +383,7 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
            check_count(&walk, "queues with tasks", s->task_queues.count, task_queues) &&
            check_count(&walk, "queue names", s->by_name.count, count) &&
            check_count(&walk, "queues in the name tree", s->names.count, count) &&
-           check_count(&walk, "queue numbers", s->by_number.count, count);
+           check_count(&walk, "queue numbers", s->by_number.count, count + s->trash.bins.count);
 }
 
 /* Checks that a time or counter is below half of its limit, so that it cannot overflow
@@ -416,8 +422,8 @@ state_check_ranges(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
 {
     const struct walk walk = {.fault = ret_fault};
     ret_fault[0] = '\0';
-    LIST_FOREACH (node, &s->queues)
-        if (!check_queue_ranges(s, CONTAINER_OF(node, struct queue, in_state), ret_fault))
+    QUEUE_AND_BIN_FOREACH (q, s)
+        if (!check_queue_ranges(s, q, ret_fault))
             return false;
     return check_headroom(&walk, "the cluster time", s->timestamp_ms, RECORD_TIME_LIMIT);
 }

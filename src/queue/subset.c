@@ -19,7 +19,7 @@ has_property(const struct queue *q, enum subset subset)
     case SUBSET_ARCHIVES: /* This includes trimmed segments that a rollback can restore. */
         return q->topic != NULL && q->topic->count > 0;
     case SUBSET_BACKLOGS:
-        return q->segments.count > 0;
+        return q->segments.count > 0 && q->bin == NULL;
     case SUBSETS:
         break;
     }

@@ -11,6 +11,7 @@
 #include "queue/record/record_codec.h"
 #include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_write.h"
+#include "queue/trash/trash.h"
 #include "queue/undo_records.h"
 
 #include <assert.h>
@@ -58,8 +59,21 @@ queue_is_importing(const struct queue *q)
 const struct queue *
 task_source(const struct state *s, const struct queue *q, enum task_kind kind)
 {
-    const struct queue *dlq = kind == TASK_REDRIVE ? queue_dead_target(s, q) : NULL;
-    return dlq == NULL ? q : dlq;
+    const struct queue_task *restore = kind == TASK_RESTORE ? task_running(q, kind) : NULL;
+    const struct queue *other = restore != NULL        ? state_queue(s, restore->restore.bin)
+                                : kind == TASK_REDRIVE ? queue_dead_target(s, q)
+                                                       : NULL;
+    return other == NULL ? q : other;
+}
+
+const struct queue *
+task_restore_bin(const struct state *s, const struct task_restore *restore, uint64_t number)
+{
+    for (const struct queue *bin = trash_bin_from(s, number);
+         bin != NULL && bin->number <= restore->last_bin; bin = trash_bin_after(bin))
+        if (bin_source_hash(bin) == restore->source_hash)
+            return bin;
+    return NULL;
 }
 
 struct message *
@@ -68,7 +82,7 @@ task_message(const struct state *s,
              enum task_kind kind,
              const struct uuid *id)
 {
-    struct message *m = queue_message(q, id);
+    struct message *m = kind == TASK_RESTORE ? NULL : queue_message(q, id);
     return m != NULL && m->state == MESSAGE_DEAD ? m : queue_message(task_source(s, q, kind), id);
 }
 
@@ -93,7 +107,7 @@ task_selects(const struct queue_task *task, const struct message *m)
 {
     struct record_bulk rule = {
         .states = BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT |
-                  (task->kind == TASK_REDRIVE ? BULK_STATE_DEAD : 0),
+                  (task->kind == TASK_REDRIVE || task->kind == TASK_RESTORE ? BULK_STATE_DEAD : 0),
         .key = slice_of(task->key, task->key_size),
     };
     const struct slice text = slice_of(task->text, task->text_size);
@@ -125,6 +139,7 @@ task_kind_name(enum task_kind kind)
     static const char *const names[] = {
         [TASK_REDRIVE] = "redrive",       [TASK_MOVE] = "move",     [TASK_REPLAY] = "replay",
         [TASK_DRY_REPLAY] = "dry-replay", [TASK_IMPORT] = "import", [TASK_PROMOTE] = "promote",
+        [TASK_RESTORE] = "restore",
     };
     return names[kind];
 }
@@ -144,6 +159,8 @@ task_state_name(enum task_state state)
 struct queue *
 task_destination(const struct state *s, const struct queue_task *task, const struct message *m)
 {
+    if (task->kind == TASK_RESTORE)
+        return state_queue(s, task->target);
     if (m->state == MESSAGE_DEAD || task->kind == TASK_PROMOTE)
         return m->queue;
     if (task_returns_forwarded(task))
@@ -345,6 +362,11 @@ code_task(struct record_codec c, struct queue_task *task)
     }
     if (task->kind == TASK_PROMOTE)
         CODE_U8(c, task->scope);
+    if (task->kind == TASK_RESTORE && code_require_version(c, TRASH_SINCE)) {
+        CODE_QUEUE_NUMBER(c, task->restore.bin);
+        CODE_QUEUE_NUMBER(c, task->restore.last_bin);
+        CODE_U64(c, task->restore.source_hash);
+    }
     if (!task_has_cursor(task->kind))
         code_selection(c, task);
 }
@@ -387,7 +409,7 @@ snapshot_task_get(struct state *s, struct queue *q, struct reader *r)
 uint64_t
 digest_tasks(uint64_t h, const struct queue *q)
 {
-    struct bytes all = {0};
+    struct bytes all = {.version = FORMAT_VERSION_CURRENT};
     if (q->tasks == NULL && q->daily_tasks.day == 0)
         return h;
     task_daily_encode(&all, &q->daily_tasks);

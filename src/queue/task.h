@@ -1,5 +1,5 @@
-/* Stores tasks, which are redrives, moves, promotions and replays that the cluster performs in the
- * background.
+/* Stores tasks, which are redrives, moves, restores, promotions and replays that the cluster performs
+ * in the background.
  *
  *   TASK_SET ──► running ──TASK_SET──► finished, cancelled or failed
  *                 │   ▲
@@ -72,8 +72,12 @@ task_scan_kind(const struct queue_task *task)
 }
 
 /* Returns the queue from which a task of q moves waiting messages. This is the dead-letter
- * queue for a redrive if q has one, and q otherwise. A redrive also takes q's own dead letters. */
+ * queue for a redrive if q has one, the current bin of a running restore if that still exists, and q
+ * otherwise. A redrive also takes q's own dead letters. */
 const struct queue *task_source(const struct state *s, const struct queue *q, enum task_kind kind);
+/* Returns the first bin of a restore whose number is at least `number`, or NULL. */
+const struct queue *
+task_restore_bin(const struct state *s, const struct task_restore *restore, uint64_t number);
 /* Returns the resident message that this id denotes in a step of a task of q, or NULL. */
 struct message *task_message(const struct state *s,
                              const struct queue *q,

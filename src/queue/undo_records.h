@@ -198,6 +198,7 @@ struct undo_record {
             struct backlog_segment *old;
             struct backlog_segment *now;
             struct blob *appended;
+            bool keeps_file; /* True if a bin has adopted the removed entry. */
         } backlog;
         struct {
             struct queue *queue;

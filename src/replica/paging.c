@@ -2,6 +2,7 @@
 #include "replica/paging.h"
 
 #include "broker/backlog/pager_status.h"
+#include "broker/trash/trash_bounds.h"
 #include "queue/backlog/backlog.h"
 #include "replica/internal.h"
 #include "store/listing.h"
@@ -104,6 +105,20 @@ sync_appends(struct replica *r, bool is_polling)
     }
 }
 
+/* Nobody needs to decide about a lost segment of the trash, so it never becomes a problem. */
+static void
+drop_lost_trash(struct replica *r, const struct store_status *status)
+{
+    if (r->phase != PHASE_LEADING || !replica_accepts_commands(r))
+        return;
+    for (size_t i = 0; i < status->report.lost && i < STORE_LOST_NAMES; i++) {
+        const struct backlog_segment *g =
+            backlog_find_file(r->state, status->lost[i].queue, status->lost[i].id);
+        if (g != NULL && g->queue >= BIN_FIRST_NUMBER)
+            trash_drop_lost_segment(r->broker, state_queue(r->state, g->queue), g->id);
+    }
+}
+
 void
 paging_begin_iteration(struct replica *r)
 {
@@ -117,6 +132,7 @@ paging_begin_iteration(struct replica *r)
     bool is_polling = storage_take_poll(r, s);
     sync_appends(r, is_polling);
     if (is_polling) {
+        drop_lost_trash(r, &s->status);
         backlog_pins_collect(&r->pins, rlog_is_full(r->rlog), remove_cb, r);
         (void)storage_poll(r, STORE_BACKLOG);
     }

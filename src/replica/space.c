@@ -48,8 +48,8 @@ space_of_node(const struct replica *r, enum store_kind kind, uint64_t node, uint
         lacking_bytes = 0;
     if (kind == STORE_BACKLOG)
         lacking_bytes += capped(rlog_bytes_after(r->rlog, report->index));
-    return (struct disk_space){capped(report->free_bytes) - lacking_bytes,
-                               (uint64_t)capped(report->margin_bytes)};
+    return (struct disk_space){.free_bytes = capped(report->free_bytes) - lacking_bytes,
+                               .margin_bytes = (uint64_t)capped(report->margin_bytes)};
 }
 
 static int64_t
@@ -58,23 +58,28 @@ above_margin(struct disk_space space)
     return space.free_bytes - (int64_t)space.margin_bytes;
 }
 
-/* Returns the most space that a majority of the voters has. */
+/* Returns the most space that a majority of the voters has, and the space of the fullest member. */
 static struct disk_space
 space_of_majority(const struct replica *r, enum store_kind kind, uint64_t manifest_bytes)
 {
     struct rlog_members members;
     struct disk_space spaces[RLOG_MEMBERS_MAX] = {UNLIMITED}; /* In descending order. */
+    struct disk_space fullest = UNLIMITED;
     uint32_t count = 0;
     rlog_get_members(r->rlog, &members);
     for (uint32_t i = 0; i < members.count; i++) {
+        struct disk_space space = space_of_node(r, kind, members.members[i].id, manifest_bytes);
+        if (above_margin(space) < above_margin(fullest))
+            fullest = space;
         if (!members.members[i].is_voter)
             continue;
-        struct disk_space space = space_of_node(r, kind, members.members[i].id, manifest_bytes);
         uint32_t at = count++;
         for (; at > 0 && above_margin(spaces[at - 1]) < above_margin(space); at--)
             spaces[at] = spaces[at - 1];
         spaces[at] = space;
     }
+    spaces[count / 2].fullest_free_bytes = fullest.free_bytes;
+    spaces[count / 2].fullest_margin_bytes = fullest.margin_bytes;
     return spaces[count / 2];
 }
 
@@ -100,8 +105,10 @@ update_backlog_space(struct replica *r)
     if (!storage_activate(&r->stores[STORE_BACKLOG], has_archives))
         return;
     struct disk_space space = space_of_majority(r, STORE_BACKLOG, backlog_file_bytes(r->state));
-    if (!has_archives)
+    if (!has_archives) {
         space.margin_bytes = queues_only_margin_bytes(space.margin_bytes);
+        space.fullest_margin_bytes = queues_only_margin_bytes(space.fullest_margin_bytes);
+    }
     broker_set_free_space(r->broker, STORE_BACKLOG, space);
 }
 

@@ -162,6 +162,12 @@ access_permissions(const struct access_key *key, struct slice queue)
                                   exchange);
         possible &= ~(unsigned)(ACCESS_PUBLISH | ACCESS_CONSUME);
     }
+    /* Only a rule for the whole virtual host applies to a bin, so reusing a name grants nothing. */
+    if (name_is_bin(queue)) {
+        queue = virtual_host_join(virtual_host_split(queue).host, slice_from_text("/"), false,
+                                  exchange);
+        possible &= ~(unsigned)(ACCESS_PUBLISH | ACCESS_CONSUME);
+    }
     for (unsigned i = 0; i < key->rule_count; i++)
         if (rule_fits(key, &key->rules[i], queue))
             sum |= key->rules[i].permissions;

@@ -333,7 +333,7 @@ static void
 code_task(struct codec *c, struct queue_task *task)
 {
     CODE_ID(c, task->id);
-    CODE_UP_TO(c, task->kind, TASK_KINDS - 1);
+    CODE_UP_TO(c, task->kind, TASK_PROMOTE); /* No reply has a restore. */
     CODE_UP_TO(c, task->state, TASK_FAILED);
     CODE(c, task->failure);
     CODE(c, task->rate);

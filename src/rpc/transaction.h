@@ -66,6 +66,8 @@ struct transaction_send {
      * publish.counted_bytes is not 0, the lookup is a space check instead: it finds no route, and fails
      * only if a shortage would now reject the message with a body of that size. */
     bool is_lookup;
+    /* If set, the message enters the trash if it is unroutable (broker/publish/unroutable.h). */
+    bool is_kept;
     /* The queues that an exchange has selected for the message, as in a ROUTE record, or NULL. The
      * reply to a lookup sets it. In a commit, it replaces the bindings, or adds to them if one of the
      * queues is gone. The transaction owns the reference. */

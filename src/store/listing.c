@@ -6,6 +6,7 @@
 #include "base/minmax.h"
 #include "queue/backlog/backlog.h"
 #include "queue/topic/subscription.h"
+#include "queue/trash/trash.h"
 
 #include <stdlib.h>
 
@@ -198,11 +199,13 @@ struct listed_segment
 backlog_listed(const struct backlog_segment *g)
 {
     return (struct listed_segment){
-        .name = {g->queue, g->id},
+        .name = {backlog_file_queue(g), g->id},
         .size_bytes = g->size_bytes,
         .crc = g->crc,
         .needed_ms =
-            g->stream.kind == BACKLOG_DEAD || backlog_is_stats(g) ? UINT64_MAX : g->front.ready_ms,
+            g->stream.kind == BACKLOG_DEAD || backlog_is_stats(g) || g->queue >= BIN_FIRST_NUMBER
+                ? UINT64_MAX
+                : g->front.ready_ms,
         .is_stats = backlog_is_stats(g),
     };
 }
@@ -212,12 +215,12 @@ backlog_listing_make(const struct state *s, struct store_listing *ret_listing)
 {
     struct store_listing l = {0};
     l.segments = mem_alloc(backlog_file_count(s) * sizeof *l.segments);
-    LIST_FOREACH (node, &s->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+    QUEUE_AND_BIN_FOREACH (q, s)
         for (const struct backlog_segment *g = backlog_file_after(q, 0); g != NULL;
              g = backlog_file_after(q, g->id))
             l.segments[l.segment_count++] = backlog_listed(g);
-    }
+    if (s->trash.segments > 0) /* An adopted segment has the name that its source gave it. */
+        listed_segments_sort(l.segments, l.segment_count);
     *ret_listing = l;
 }
 

@@ -29,11 +29,11 @@ command_read_as_of(struct command *command, const struct queue *q, struct as_of 
                      "and cannot be combined with --dry-run");
         return false;
     }
-    if (ret_as_of->queue != q->number)
+    if (ret_as_of->queue != (q == NULL ? 0 : q->number))
         return fail_outdated(command, "queue",
                              "nothing was changed, because the messages were counted in another "
                              "queue, which may have had the same name");
-    if (!o->is_forced && !as_of_is_current(command_broker(command), q, ret_as_of))
+    if (q != NULL && !o->is_forced && !as_of_is_current(command_broker(command), q, ret_as_of))
         return fail_outdated(command, "setup",
                              "nothing was changed, because the leader or the queue's setup has "
                              "changed since the messages were counted");
@@ -49,7 +49,13 @@ command_may_delete_as_of(struct command *command, const struct queue *q)
     if (!command_read_as_of(command, q, &as_of))
         return false;
     return command->options.is_forced || !as_of_has_arrivals(command_state(command), q, &as_of) ||
-           fail_outdated(command, "messages",
+           command_fail_arrivals(command);
+}
+
+bool
+command_fail_arrivals(struct command *command)
+{
+    return fail_outdated(command, "messages",
                          "nothing was deleted, because more messages have arrived since they were "
                          "counted");
 }

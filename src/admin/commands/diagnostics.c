@@ -13,6 +13,7 @@
 #include "admin/commands/table.h"
 #include "admin/commands/tags.h"
 #include "admin/commands/task.h"
+#include "admin/commands/trash/outlook.h"
 #include "base/mem.h"
 #include "base/text/quantity.h"
 #include "base/text/rate.h"
@@ -207,6 +208,7 @@ handle_overview_show(struct command *command)
     report_nodes(&r);
     if (r.can_see_nodes)
         report_backup(&r.w, &r.state->backup, r.now_ms);
+    (void)command_put_missing_trash(command, &r.w);
     if (!put_monitored(command, &r, match))
         return;
     json_array_begin(&r.w, "recent");
@@ -599,6 +601,7 @@ handle_topic_inspect(struct command *command)
 static const struct queue *
 find_readable(struct command *command, const char *name)
 {
+    command->allows_bins = !caller_uses_control_connection(command);
     const struct queue *q = command_lookup(command, name);
     return caller_require(command, ACCESS_TO_READ, q != NULL ? q->name : name)
                ? command_find(command, KIND_QUEUE, name)

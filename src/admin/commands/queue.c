@@ -8,6 +8,7 @@
 #include "admin/commands/table.h"
 #include "admin/commands/tags.h"
 #include "admin/commands/topic.h"
+#include "admin/commands/trash/outlook.h"
 #include "admin/page.h"
 #include "broker/core/dead_letters.h"
 #include "broker/core/leader_queue.h"
@@ -346,6 +347,7 @@ command_reply_delete(struct command *command, const struct queue *q, enum queue_
         return;
     struct broker *b = command_broker(command);
     bool is_dry = command->options.is_dry_run;
+    const struct removal removal = command_plan_removal(command, q, TRASH_DELETED);
     enum status st = is_dry ? ST_OK : broker_delete_queue(b, slice_from_text(stored), &batch);
     if (st != ST_OK) {
         command_fail(command, EXIT_NO_LEADER, "the deletion failed: %s", status_name(st));
@@ -354,6 +356,7 @@ command_reply_delete(struct command *command, const struct queue *q, enum queue_
     struct json_writer w = command_begin_json(command);
     bytes_printf(&command->text, "%s %s %s deleted", noun, name, is_dry ? "would be" : "is");
     command_put_deleted(command, &w, messages, lag, delayed);
+    command_put_outlook(command, &w, &removal, messages);
     if (is_dry) {
         struct as_of as_of;
         as_of_take(b, q, &as_of);

@@ -70,6 +70,10 @@ handle_admin_request(struct command *command)
         return;
     }
     command->queue_permissions = permissions_for(r);
+    command->allows_bins =
+        r->rpc.kind == RPC_ADMIN && !caller_uses_control_connection(command) &&
+        (r->admin->command == ADMIN_GETMSGS || r->admin->command == ADMIN_GETMSG ||
+         r->admin->command == ADMIN_HISTORY);
     const struct queue *q = find_queue(command, text.size);
     if (q == NULL || !admit_shared(command, q, r)) {
         rpc_free(&r->rpc);

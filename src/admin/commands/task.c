@@ -86,14 +86,17 @@ put_outcome(struct bytes *text, struct json_writer *w, const struct queue_task *
         bytes_printf(text, ", of which %llu merged with a copy that was already there",
                      (unsigned long long)task->merged);
     /* A redrive that has ended early has not seen all of its dead letters. */
-    if (task->kind == TASK_MOVE ? task->state == TASK_RUNNING : task->state != TASK_FINISHED)
+    if (task->kind == TASK_MOVE || task->kind == TASK_RESTORE ? task->state == TASK_RUNNING
+                                                              : task->state != TASK_FINISHED)
         return;
     for (unsigned i = 0; i < REMAINING_KINDS; i++) {
         if (task->remaining[i] == 0)
             continue;
         json_put_u64(w, kinds[i].member, task->remaining[i]);
         bytes_printf(text, "%s %llu %s", sum == 0 ? "; remaining:" : ",",
-                     (unsigned long long)task->remaining[i], kinds[i].label);
+                     (unsigned long long)task->remaining[i],
+                     task->kind == TASK_RESTORE ? "in the trash (not selected, " UNRESTORED_TEXT ")"
+                                                : kinds[i].label);
         if (i == REMAINING_DEAD && task_returns_forwarded(task))
             bytes_put_text(text, " " UNRETURNED_TEXT);
         else if (i == REMAINING_DEAD && task->kind == TASK_REDRIVE)
@@ -135,12 +138,18 @@ command_put_task(struct command *command,
     bool has_target = task->target != 0 && task->target != q->number;
     if (has_target)
         json_put_string(w, "to", task->target_name);
+    if (task->kind == TASK_RESTORE)
+        json_put_string(w, "source", task->target_name);
     if (task->state == TASK_FAILED)
         json_put_string(w, "failure", failure_text(task->failure));
     bytes_printf(text, "%stask %s %s: %llu", text->size > 0 ? "\n" : "", id.text,
                  task_state_name(task->state), (unsigned long long)task->moved);
     if (task_is_replay(task->kind))
         put_replay(command, w, q, task);
+    else if (task->kind == TASK_RESTORE)
+        bytes_printf(text, " of %llu message%s of %s restored to queue %s",
+                     (unsigned long long)task->total, plural(task->total), task->target_name,
+                     q->name);
     else if (task->kind == TASK_IMPORT)
         bytes_printf(text, " of %llu message%s imported into %s", (unsigned long long)task->total,
                      plural(task->total), q->name);

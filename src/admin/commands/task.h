@@ -23,4 +23,7 @@ void command_reply_start(struct command *command,
  * live may delete the messages. */
 void command_warn_of_expiry(struct command *command, struct json_writer *w);
 
+/* Describes the selected messages that a restore leaves in the trash. */
+#define UNRESTORED_TEXT "corrupt, or with the job id of a pending job"
+
 #endif

@@ -63,7 +63,7 @@ start_read(struct broker *b,
            struct segment_read part)
 {
     part.store = STORE_BACKLOG;
-    part.queue = g->queue;
+    part.queue = backlog_file_queue(g);
     part.segment = g->id;
     part.size_bytes = (uint32_t)min_u64(part.size_bytes, g->size_bytes - part.offset);
     read->batch = g->leader.append_batch;
@@ -173,8 +173,10 @@ decode(struct backlog_reader *reader,
     enum status status = stored_message_next(&rest, g->id, ret_stored);
     if (status == ST_AGAIN)
         reader->need_bytes = size_bytes;
-    if (status == ST_OK && (ret_stored->queue != g->queue || ret_stored->number >= g->count))
+    if (status == ST_OK &&
+        (ret_stored->queue != backlog_file_queue(g) || ret_stored->number >= g->count))
         return ST_CORRUPT;
+    ret_stored->queue = g->queue;
     return status;
 }
 

@@ -44,7 +44,7 @@ delay_message_waits(struct broker *b, struct leader_queue *lq, struct message *m
     }
     assert(m->state == MESSAGE_WAITING && m->sent_seq == 0);
     m->is_read_ahead = false;
-    if (m->ready_ms <= b->clock.time_ms)
+    if (m->ready_ms <= b->clock.time_ms || lq->queue->bin != NULL)
         return;
     m->sent_seq = MARK_DELAYED;
     lq->delays.count++;

@@ -9,7 +9,7 @@
  *
  * A queue whose backlog on disk exceeds the budget is paged out even below the budget.
  * Its new messages would be paged out anyway, and doing so early keeps snapshots
- * small. */
+ * small. The same applies to every bin of the trash, and bins come first above the budget. */
 #include "broker/backlog/pager.h"
 
 #include "broker/backlog/delay.h"
@@ -47,7 +47,7 @@ candidate_bytes(const struct queue *q)
 static bool
 is_deep(const struct pager *p, const struct leader_queue *lq)
 {
-    return lq->queue->counts.paged_bytes > p->limits.budget_bytes &&
+    return (lq->queue->counts.paged_bytes > p->limits.budget_bytes || lq->queue->bin != NULL) &&
            queue_resident_bytes(lq->queue) >
                lq->pager.deep_floor_bytes + p->limits.append_bytes / 2;
 }
@@ -69,10 +69,23 @@ rank_queue(struct broker *b, struct leader_queue *lq)
         list_remove(&pq->in_rank);
     if (bytes >= pager_min_bytes(b, lq->queue) && bytes > 0) {
         uint64_t rank = min_u64(63 - (uint64_t)__builtin_clzll(bytes), PAGER_RANKS - 1);
-        list_push_back(&p->ranks[rank], &pq->in_rank);
+        list_push_back(&p->ranks[lq->queue->bin != NULL ? PAGER_RANKS - 1 : rank], &pq->in_rank);
     }
     if ((is_deep(p, lq) || pq->needs_room) && !list_is_linked(&pq->in_deep))
         list_push_back(&p->deep, &pq->in_deep);
+}
+
+void
+page_out_measure(struct broker *b, struct leader_queue *lq)
+{
+    rank_queue(b, lq);
+}
+
+bool
+page_out_is_possible(const struct broker *b)
+{
+    return b->pager.limits.budget_bytes > 0 && disk_space_allows_page_out(b) &&
+           b->state->backlog_segments < PAGER_SEGMENTS_MAX;
 }
 
 void
@@ -478,10 +491,10 @@ page_out_tick(struct broker *b)
     struct pager *p = &b->pager;
     uint64_t stored_bytes = broker_stored_bytes(b);
     uint64_t budget = p->limits.budget_bytes;
-    bool is_needed =
-        stored_bytes > current_budget_bytes(b) || admitted_excess_bytes(b) > 0 ||
-        !list_is_empty(&p->deep) ||
-        (b->state->backlog_bytes > budget / 2 && stored_bytes > p->limits.append_bytes);
+    bool is_needed = stored_bytes > current_budget_bytes(b) || admitted_excess_bytes(b) > 0 ||
+                     !list_is_empty(&p->deep) ||
+                     (b->state->backlog_bytes - b->state->trash.file_bytes > budget / 2 &&
+                      stored_bytes > p->limits.append_bytes);
     p->has_work = false;
     if ((!is_needed && p->selection.lq == NULL) || budget == 0 || !disk_space_allows_page_out(b)) {
         p->stored_bytes = stored_bytes;

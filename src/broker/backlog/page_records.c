@@ -85,7 +85,7 @@ add_page_in(struct broker *b,
         dispatch_soon(b, lq);
     }
     bytes_fini(&builder->messages);
-    if (arrival.has_damaged)
+    if (arrival.has_damaged && q->bin == NULL)
         withdraw_damaged(b, lq->queue);
 }
 

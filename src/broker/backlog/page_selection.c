@@ -85,7 +85,7 @@ first_segment(const struct queue *q, const struct backlog_stream *stream)
 static bool
 is_allowed(const struct selector *s, const struct backlog_stream *stream)
 {
-    if (s->scope != SELECT_DEEP)
+    if (s->scope != SELECT_DEEP || s->q->bin != NULL)
         return true;
     const struct backlog_segment *g = first_segment(s->q, stream);
     uint64_t bytes = 0;
@@ -385,9 +385,9 @@ static uint64_t
 min_key_bytes(const struct selector *s, const struct backlog_stream *stream)
 {
     const struct pager_limits *limits = &s->b->pager.limits;
-    if (s->scope == SELECT_BLOCKED && s->b->state->backlog_segments < PAGER_SEGMENTS_MAX / 2)
+    if (s->scope == SELECT_BLOCKED && backlog_live_segments(s->b->state) < PAGER_SEGMENTS_MAX / 2)
         return 0;
-    if (s->b->state->backlog_segments >= PAGER_SEGMENTS_MAX / 8)
+    if (backlog_live_segments(s->b->state) >= PAGER_SEGMENTS_MAX / 8)
         return limits->segment_bytes / 4;
     return first_segment(s->q, stream) == NULL ? limits->key_bytes : 0;
 }

@@ -64,8 +64,11 @@ pager_queue_init(struct broker *b, struct leader_queue *lq)
     list_push_back(&b->pager.queues, &pq->in_queues);
     b->pager.queue_count++;
     pq->delivered = q->totals.delivered;
+    /* A bin can adopt a segment whose last append is not yet committed. */
+    uint64_t append_batch = q->bin != NULL ? batch_required_for_read(b) : 0;
     SEGMENT_FOREACH (g, q)
-        g->leader = (struct backlog_leader_fields){.used_ms = b->clock.time_ms};
+        g->leader = (struct backlog_leader_fields){.append_batch = append_batch,
+                                                   .used_ms = b->clock.time_ms};
     if (q->segments.count > 0)
         compaction_schedule(b, lq);
 }

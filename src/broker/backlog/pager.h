@@ -222,6 +222,12 @@ void pager_read_ahead(struct broker *b, struct leader_queue *lq, struct page_in_
 /* Pages out a bounded amount if that is necessary. Call it once in each iteration. */
 void page_out_tick(struct broker *b);
 
+/* Returns false if page-out is off, or if the disks or the number of segments prevent it. */
+bool page_out_is_possible(const struct broker *b);
+
+/* Updates the queue's place among those that page-out chooses from. */
+void page_out_measure(struct broker *b, struct leader_queue *lq);
+
 /* Starts to page out the queue's blocked and delayed messages if they crowd out the look-ahead,
  * even if the node is below its budget. Call it while a consumer is starved. */
 void page_out_make_room(struct broker *b, struct leader_queue *lq);

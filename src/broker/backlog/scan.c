@@ -6,6 +6,7 @@
 #include "broker/core/dead_letters.h"
 #include "broker/core/internal.h"
 #include "queue/topic/envelope.h"
+#include "queue/trash/trash.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -188,6 +189,7 @@ scan_range_of_all_dead(const struct state *s, const struct queue *q)
 struct scan_range
 scan_range_of(const struct state *s, const struct queue *q, bool is_dead)
 {
+    is_dead = q->bin != NULL ? q->bin->is_dead : is_dead;
     return is_dead && queue_owns_dlq(q) ? scan_range_of_all_dead(s, q)
                                         : (struct scan_range){.queue = q, .is_dead = is_dead};
 }
@@ -592,7 +594,8 @@ scan_find(struct broker *b,
 {
     const struct queue *dlq = queue_dead_target(b->state, q);
     const unsigned dlq_flag = queue_owns_dlq(q) ? FIND_DEAD : FIND_SHARED;
-    enum status status = find_owned(b, q, id, flags, ret_message);
+    enum status status =
+        find_owned(b, q, id, flags | (q->bin != NULL ? FIND_DEAD : 0), ret_message);
     if (status != ST_NOTFOUND || (flags & dlq_flag) == 0 || dlq == NULL)
         return status;
     *ret_message = find_resident_copy(q, dlq, id);

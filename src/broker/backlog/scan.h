@@ -91,7 +91,8 @@ struct scan_progress {
 struct uuid scan_position(uint8_t priority, uint64_t ready_ms, uint64_t order);
 
 /* Returns the range of q's waiting and in-flight messages, or of its dead letters if
- * is_dead is true. The latter includes a subscription's NAME.dlq. */
+ * is_dead is true. The latter includes a subscription's NAME.dlq. For a bin, returns the range of all
+ * its messages. */
 struct scan_range scan_range_of(const struct state *s, const struct queue *q, bool is_dead);
 
 /* Returns the range of all dead letters of q, including those in a shared dead-letter queue. */

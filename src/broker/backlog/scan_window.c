@@ -14,6 +14,7 @@
 #include "broker/backlog/backlog_reader.h"
 #include "broker/core/internal.h"
 #include "broker/tenant/admin_ops.h"
+#include "queue/trash/trash.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -83,6 +84,7 @@ struct scan_window {
     /* See struct scan_narrowing. */
     uint64_t min_ready_ms;
     bool needs_only_one;
+    uint64_t adoptions; /* The result of count_adoptions() when the window was created. */
     unsigned slot;
     /* The tenant that first requested this scan window, as returned by
      * admin_op_owner(), or 0 for the operator. */
@@ -231,6 +233,15 @@ next_segment(const struct state *state,
             q = s->source != 0 && q->number == s->queue ? state_queue(state, s->source) : NULL;
     }
     return NULL;
+}
+
+/* A window lacks the segments that a bin adopts later, so it is valid only while this number stays
+ * the same. */
+static uint64_t
+count_adoptions(const struct state *state, const struct scan_selection *s)
+{
+    const struct queue *q = state_queue(state, s->queue);
+    return q != NULL && q->bin != NULL ? q->bin->adoptions : 0;
 }
 
 /* Returns true if the scan window can serve a request for the selection s. */
@@ -474,6 +485,7 @@ window_new(struct broker *b,
     w->selection = *s;
     w->min_ready_ms = narrowing.min_ready_ms;
     w->needs_only_one = narrowing.needs_only_one;
+    w->adoptions = count_adoptions(b->state, s);
     w->slot = slot;
     w->status = ST_AGAIN;
     w->waiting_ms = UINT64_MAX;
@@ -751,7 +763,8 @@ find_window(const struct broker *b, const struct scan_selection *s, struct scan_
     for (unsigned slot = 0; slot < WINDOW_SLOTS; slot++) {
         struct scan_window *w = b->scans.windows[s->class][slot];
         if (w != NULL && w->min_ready_ms <= narrowing.min_ready_ms &&
-            w->needs_only_one == narrowing.needs_only_one && serves(w, s))
+            w->needs_only_one == narrowing.needs_only_one && serves(w, s) &&
+            w->adoptions == count_adoptions(b->state, s))
             return w;
     }
     return NULL;

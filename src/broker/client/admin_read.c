@@ -232,8 +232,8 @@ admin_read_list(struct broker *b, const struct leader_queue *lq, struct request 
                         max,   .max_examined = fields->is_before ? max : LIMIT_BULK_MESSAGES};
     range.is_backward = fields->is_before;
     if (reply->rows == NULL) {
-        uint64_t all =
-            is_dead ? queue_dead_letters(b->state, q) : q->counts.messages - q->counts.dead;
+        uint64_t all = is_dead ? queue_dead_letters(b->state, q)
+                               : q->counts.messages - (q->bin == NULL ? q->counts.dead : 0);
         reply->shape = REPLY_LIST;
         reply->is_detailed = fields->is_detailed;
         reply->has_names = fields->has_names;

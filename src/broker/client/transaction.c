@@ -25,6 +25,7 @@
 #include "broker/publish/duplicates.h"
 #include "broker/publish/publish.h"
 #include "broker/publish/space_check.h"
+#include "broker/publish/unroutable.h"
 #include "broker/tenant/authz.h"
 #include "broker/tenant/publish_rate.h"
 #include "broker/topic/fanout.h"
@@ -587,6 +588,8 @@ store_send(const struct commit *x, uint32_t i)
     /* The retry of a rejected or returned message must not be confirmed as a duplicate. */
     if (send->result != SEND_STORED && x->t->has_send_results)
         send->publish.dedup_size = 0;
+    if (send->result == SEND_UNROUTABLE && send->is_kept)
+        unroutable_keep(x->b, name_of(x, send->target), &send->publish);
     if (is_host(x, send->target))
         store_by_names(x, &send->publish);
     else if (lq == NULL)
@@ -651,7 +654,7 @@ publish_send(struct commit *x, uint32_t i, size_t used_bytes)
         if ((i > 0 && !work_may_continue(x->b)) ||
             !admission_fits_entry(lq->queue, 1, used_bytes + publish->body->size))
             return FAILURE_TRANSACTION_SIZE;
-    } else if (is_host(x, send->target) && i > 0 &&
+    } else if ((is_host(x, send->target) || send->is_kept) && i > 0 &&
                (!work_may_continue(x->b) || used_bytes > ROUTE_NAMES_SPARE_BYTES)) {
         return FAILURE_TRANSACTION_SIZE;
     }

@@ -25,6 +25,7 @@
 #include "queue/tenant/access.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
+#include "queue/trash/trash.h"
 
 #include <assert.h>
 #include <string.h>
@@ -44,6 +45,9 @@
 
 /* The member of the details that has the old values of what an event changes. It comes last. */
 #define PREVIOUS "previous"
+
+/* The least time between two notifications about ended queues. */
+#define ENDED_EVERY_MS (UINT64_C(3600) * 1000)
 
 /* An event under construction. */
 struct draft {
@@ -100,6 +104,14 @@ begin(const struct broker *b, struct draft *d, enum event_action action, const s
     set_topic(d, queue_only_subscription(b->state, q));
 }
 
+/* Returns true if the end of q removes messages that somebody may miss. */
+static bool
+has_lasting_messages(const struct queue *q)
+{
+    return q->counts.durable > 0 && !queue_is_disposable(q) &&
+           !slice_begins_with(virtual_host_split(slice_from_text(q->name)).name, "amq.gen");
+}
+
 /* Returns true if the event reports the routine creation or deletion of a short-lived
  * queue or topic, which exists only while its clients are connected. Such events are so
  * frequent that they would displace all others from the audit log. */
@@ -112,7 +124,8 @@ is_routine(const struct broker *b, const struct record_event *event)
             action == EVENT_TOPIC_CREATE || action == EVENT_TOPIC_DELETE ||
             action == EVENT_SUBSCRIPTION_CREATE) &&
            (event->via == VIA_AMQP || event->actor_kind == ACTOR_CLUSTER) && q != NULL &&
-           q->is_transient && q->schedules == NULL;
+           q->is_transient && q->schedules == NULL &&
+           !(action == EVENT_QUEUE_DELETE && has_lasting_messages(q));
 }
 
 /* Drops the previous values if the details are too large with them. The marker cannot occur within a
@@ -305,7 +318,7 @@ notify_unroutable(struct broker *b, const struct queue *q)
 }
 
 static void
-audit_deletion(struct broker *b, const struct queue *q)
+audit_deletion(struct broker *b, const struct queue *q, enum trash_cause cause)
 {
     struct draft d;
     if (b->actor.kind == ACTOR_CLUSTER)
@@ -321,6 +334,8 @@ audit_deletion(struct broker *b, const struct queue *q)
         begin(b, &d, queue_is_topic_controlled(q) ? EVENT_SUBSCRIPTION_DELETE : EVENT_QUEUE_DELETE,
               q);
         json_put_u64(&d.w, "messages", q->counts.messages);
+        if (cause == TRASH_ENDED)
+            json_put_bool(&d.w, "ended", true);
     }
     put_unless_zero(&d, "lag", queue_lag(b->state, q));
     if (topic_is_exchange(q))
@@ -577,7 +592,7 @@ audit_record(struct broker *b, const struct record *record)
 {
     const struct queue *q = state_queue(b->state, record->queue);
     if (record->type == RECORD_QUEUE_DELETE)
-        audit_deletion(b, q);
+        audit_deletion(b, q, record->trash_cause);
     else if (record->type == RECORD_SETTINGS_SET)
         audit_settings(b, q, &record->settings);
     else if (record->type == RECORD_METADATA_SET &&
@@ -745,6 +760,61 @@ put_choice(struct draft *d, struct slice key, uint8_t reasons, bool is_by_text)
     json_array_end(&d->w);
 }
 
+/* Starts an event about `count` messages of a bin. The event names the bin's source. */
+static void
+begin_for_bin(const struct broker *b,
+              struct draft *d,
+              enum event_action action,
+              const struct queue *bin,
+              uint64_t count)
+{
+    begin(b, d, action, NULL);
+    d->fields.queue = bin->bin->source;
+    d->fields.name = slice_from_text(bin->bin->source_name);
+    json_put_u64(&d->w, "count", count);
+    json_put_string(&d->w, "bin", bin->name);
+}
+
+void
+audit_trash_delete(struct broker *b, const struct queue *bin, uint64_t count, uint64_t others)
+{
+    struct draft d;
+    begin_for_bin(b, &d, EVENT_TRASH_DELETE, bin, count);
+    json_put_u64(&d.w, "others", others);
+    finish(b, &d);
+}
+
+/* A bin of the current millisecond waits for the next notification, which covers that millisecond. */
+void
+notify_ended_queues(struct broker *b)
+{
+    const struct stored_event *last = events_newest_in_series(
+        b->state, &(struct record_event){.action = EVENT_QUEUE_ENDED, .actor_kind = ACTOR_CLUSTER});
+    const struct queue *largest = NULL;
+    uint64_t count = 0;
+    if (last != NULL && b->clock.time_ms < last->fields.at_ms + ENDED_EVERY_MS)
+        return;
+    BIN_FOREACH (bin, b->state) {
+        if (bin->bin->cause != TRASH_ENDED || bin->counts.messages == 0 ||
+            (last != NULL && bin->created_ms < last->fields.at_ms))
+            continue;
+        if (bin->created_ms >= b->clock.time_ms) {
+            b->state->trash.is_changed = true;
+            continue;
+        }
+        count++;
+        if (largest == NULL || bin->counts.messages > largest->counts.messages)
+            largest = bin;
+    }
+    if (largest == NULL)
+        return;
+    struct draft d;
+    batch_begin(b, true);
+    begin_for_bin(b, &d, EVENT_QUEUE_ENDED, largest, largest->counts.messages);
+    json_put_u64(&d.w, "others", count - 1);
+    finish(b, &d);
+}
+
 void
 audit_bulk(struct broker *b,
            const struct queue *q,
@@ -753,6 +823,12 @@ audit_bulk(struct broker *b,
            uint64_t count)
 {
     struct draft d;
+    if (q->bin != NULL) {
+        begin_for_bin(b, &d, EVENT_TRASH_DELETE, q, count);
+        put_choice(&d, bulk->key, bulk->reasons, is_by_text);
+        finish(b, &d);
+        return;
+    }
     enum event_action purge = bulk->states == BULK_STATE_DEAD ? EVENT_DLQ_PURGE : EVENT_PURGE;
     begin(b, &d, bulk->is_redrive ? EVENT_REDRIVE : purge, q);
     json_put_u64(&d.w, "count", count);
@@ -832,7 +908,7 @@ audit_task(struct broker *b, const struct queue *q, const struct queue_task *tas
     if (task->scope != PROMOTE_ANY)
         json_put_string(&d.w, "scope", task->scope == PROMOTE_DELAYED ? "delayed" : "retrying");
     if (task->target != 0)
-        json_put_string(&d.w, "target", task->target_name);
+        json_put_string(&d.w, task->kind == TASK_RESTORE ? "source" : "target", task->target_name);
     if (task->state == TASK_FAILED)
         json_put_string(&d.w, "failure", failure_text(task->failure));
     finish(b, &d);

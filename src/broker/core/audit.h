@@ -124,4 +124,11 @@ void audit_schedule(struct broker *b,
                     enum event_action action,
                     const struct schedule_fields *f);
 
+/* Records that an operator has deleted a bin and `others` further bins, with `count` messages in all. */
+void audit_trash_delete(struct broker *b, const struct queue *bin, uint64_t count, uint64_t others);
+
+/* Adds the notification queue.ended if bins have unreported messages of ended queues, and the last
+ * such notification is at least an hour old. */
+void notify_ended_queues(struct broker *b);
+
 #endif

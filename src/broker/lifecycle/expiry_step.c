@@ -232,6 +232,10 @@ expiry_delete_unused(struct broker *b, struct leader_queue *lq)
 void
 expiry_step(struct broker *b, struct leader_queue *lq)
 {
+    if (lq->queue->bin != NULL) { /* Nothing expires, but the timer also makes the bin idle. */
+        schedule_periodic(b, lq, EXPIRY_EVERY_MS);
+        return;
+    }
     if (lq->queue->topic != NULL)
         fanout_trim(b, lq);
     bool is_done =
@@ -289,6 +293,8 @@ static uint64_t
 deadline_ms(const struct leader_queue *lq)
 {
     const struct queue *q = lq->queue;
+    if (q->bin != NULL)
+        return UINT64_MAX;
     if (needs_ttl_scan(q) || q->dedups.count > 0 || ledger_sum(q->volatile_ledger.removed) > 0)
         return 0;
     if (q->jobs != NULL && job_index_count_stale(q) > 0)

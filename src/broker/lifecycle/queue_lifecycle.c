@@ -69,12 +69,16 @@ leader_queue_new(struct broker *b, struct queue *q)
     sessions_queue_init(b, lq);
     import_reserve_orders(q);
     pager_queue_init(b, lq);
+    expiry_schedule(b, lq);
+    if (q->bin != NULL) { /* Only the pager works on a bin. */
+        catch_ups_queue_init(b, lq);
+        return lq;
+    }
     delays_queue_init(b, lq);
     sessions_schedule(b, lq);
     leases_schedule(b, lq);
     ack_timeouts_queue_init(b, lq);
     notifications_schedule(b, lq);
-    expiry_schedule(b, lq);
     trim_begin(b, lq);
     lifetime_check_soon(b, lq);
     producers_begin(b, lq);

@@ -12,6 +12,7 @@
 #include "broker/lifecycle/exchanges.h"
 #include "broker/lifecycle/jms_subscriber.h"
 #include "broker/lifecycle/link_queues.h"
+#include "broker/operator/operate.h"
 #include "broker/tenant/authz.h"
 #include "queue/message/drops.h"
 #include "queue/message/waiting.h"
@@ -294,7 +295,7 @@ temporary_delete_if_ended(struct broker *b, struct leader_queue *lq)
         (temporary_awaits_forwarding(b, lq) && linger(b, lq->lifetime)))
         return false;
     log_lost_owner(b, lq);
-    return broker_delete_queue(b, slice_from_text(lq->queue->name), &batch) == ST_OK;
+    return operate_delete_queue(b, lq->queue, TRASH_ENDED, &batch) == ST_OK;
 }
 
 /* Makes the end of the owning connection schedule a check. */

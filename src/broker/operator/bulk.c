@@ -34,9 +34,11 @@
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 #include "queue/message/origin.h"
+#include "queue/message/outcomes.h"
 #include "queue/record/record_check.h"
 #include "queue/task.h"
 #include "queue/topic/subscription.h"
+#include "queue/trash/trash.h"
 
 #include <assert.h>
 
@@ -251,6 +253,22 @@ purges_all(const struct bulk *bulk)
            bulk->move_to == 0 && is_unfiltered(bulk);
 }
 
+bool
+bulk_is_final(const struct bulk *bulk)
+{
+    return bulk->only != NULL || bulk->key.size > 0 || message_match_is_set(&bulk->match);
+}
+
+static enum removal_reason
+removal_of(const struct queue *q, const struct bulk *bulk)
+{
+    if (bulk->is_expiry)
+        return REMOVED_EXPIRED;
+    return bulk->is_redrive || bulk_is_final(bulk) || !trash_accepts(q, TRASH_PURGED)
+               ? REMOVED_DELETED
+               : REMOVED_PURGED;
+}
+
 /* Returns the number of messages that are in the given BULK_STATE states. */
 static uint64_t
 count_in_states(const struct queue_counts *counts, uint8_t states)
@@ -294,8 +312,9 @@ drop_segments(struct broker *b,
         bytes_put(&ids, &g->id, sizeof g->id);
         count++;
     }
-    uint64_t messages =
-        count == 0 ? 0 : pager_drop_segments(b, lq, (const void *)ids.data, count, REMOVED_DELETED);
+    uint64_t messages = count == 0 ? 0
+                                   : pager_drop_segments(b, lq, (const void *)ids.data, count,
+                                                         found->fields.removal);
     bytes_fini(&ids);
     return messages;
 }
@@ -434,18 +453,17 @@ run_step(struct broker *b,
 {
     const struct queue *q = range->source != NULL ? range->source : range->queue;
     const unsigned places = range->source != NULL ? PLACES : 1;
-    struct found found[PLACES] = {
-        {.lq = leader_queue_use(q),
-         .fields = {.states = bulk->states,
-                    .reasons = bulk->reasons,
-                    .is_redrive = bulk->is_redrive,
-                    .removal = bulk->is_expiry ? REMOVED_EXPIRED : REMOVED_DELETED,
-                    .before_ms = bulk->before_ms,
-                    .key = bulk->key},
-         .text = bulk->text,
-         .match = &bulk->match,
-         .as_of = bulk->as_of,
-         .includes_lag = purges_all(bulk) || bulk->is_promotion}};
+    struct found found[PLACES] = {{.lq = leader_queue_use(q),
+                                   .fields = {.states = bulk->states,
+                                              .reasons = bulk->reasons,
+                                              .is_redrive = bulk->is_redrive,
+                                              .removal = (uint8_t)removal_of(q, bulk),
+                                              .before_ms = bulk->before_ms,
+                                              .key = bulk->key},
+                                   .text = bulk->text,
+                                   .match = &bulk->match,
+                                   .as_of = bulk->as_of,
+                                   .includes_lag = purges_all(bulk) || bulk->is_promotion}};
     if (range->source != NULL) {
         found[IN_DLQ] = found[IN_QUEUE];
         found[IN_DLQ].lq = leader_queue_use(range->queue);
@@ -550,7 +568,8 @@ bulk_execute(struct broker *b,
     if (status != ST_OK)
         return status;
     count_lag(b, lq->queue, bulk, &result);
-    if (is_dry && message_match_is_set(&bulk->match))
+    if (is_dry && message_match_is_set(&bulk->match) &&
+        (lq->queue->bin == NULL || result.count > 0))
         broker_audit_read(b, lq->queue);
     /* Most of a subscription's backlog is in the archive. Skip that part too, because
      * it would refill the subscription. */

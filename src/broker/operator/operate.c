@@ -40,6 +40,7 @@
 #include "queue/topic/holding.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
+#include "queue/trash/trash.h"
 
 #include <assert.h>
 #include <string.h>
@@ -91,7 +92,7 @@ broker_raise_format_version(struct broker *b, uint32_t version, uint64_t *ret_ba
 bool
 operate_has_queue_ids(const struct broker *b, uint32_t count)
 {
-    return b->state->next_queue <= QUEUE_NUMBER_LIMIT - count;
+    return b->state->next_queue <= BIN_FIRST_NUMBER - count;
 }
 
 enum failure
@@ -189,14 +190,22 @@ operate_create(struct broker *b, const struct queue_spec *spec)
 
 #define DELETION_STEPS (128 * WORK_DECISION_STEPS)
 
+/* The messages of a queue that has moved or is being imported are in another cluster or a backup. */
+enum trash_cause
+operate_deletion_cause(const struct queue *q, enum trash_cause cause)
+{
+    return !queue_is_frozen(q) && trash_accepts(q, cause) ? cause : TRASH_FINAL;
+}
+
 /* Deletes a queue and closes its clients. The caller must have called batch_pin(), so
  * that all records go into one entry. */
 static void
-delete_queue(struct broker *b, struct queue *q)
+delete_queue(struct broker *b, struct queue *q, enum trash_cause cause)
 {
     struct leader_queue *lq = leader_queue_use(q);
     struct record record;
     record.type = RECORD_QUEUE_DELETE;
+    record.trash_cause = (uint8_t)cause;
     record.queue = q->number;
     uint64_t number = batch_open_number(b);
     polls_refuse(b, lq, FAILURE_NO_QUEUE);
@@ -244,8 +253,13 @@ broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch)
 {
     struct queue *q = NULL;
     enum status st = leader_queue_find(b, name, &q);
-    if (st != ST_OK)
-        return st;
+    return st != ST_OK ? st : operate_delete_queue(b, q, TRASH_DELETED, ret_batch);
+}
+
+enum status
+operate_delete_queue(struct broker *b, struct queue *q, enum trash_cause cause, uint64_t *ret_batch)
+{
+    cause = operate_deletion_cause(q, cause);
     if (queue_of_dlq(b->state, q) != NULL)
         return ST_CONFLICT;
     if (q->topic != NULL) {
@@ -263,9 +277,9 @@ broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch)
     import_cancel(b, dlq);
     if (q->topic != NULL)
         admit_bookmarks(b, q->topic);
-    delete_queue(b, q);
+    delete_queue(b, q, cause);
     if (dlq != NULL)
-        delete_queue(b, dlq);
+        delete_queue(b, dlq, cause);
     batch_unpin(b);
     *ret_batch = batch_open_number(b);
     return ST_OK;

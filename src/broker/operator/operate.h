@@ -117,6 +117,20 @@ struct queue *operate_create_queue(struct broker *b, const struct queue_spec *sp
 /* Creates a queue or a topic, depending on its stored name. Returns 0 or an error code. */
 enum failure operate_create(struct broker *b, const struct queue_spec *spec) MUST_USE;
 
+/* Works like broker_delete_queue() with this cause, which is TRASH_DELETED or TRASH_ENDED. */
+enum status operate_delete_queue(struct broker *b,
+                                 struct queue *q,
+                                 enum trash_cause cause,
+                                 uint64_t *ret_batch) MUST_USE;
+
+/* Returns the cause with which the messages of q enter the trash if q is deleted for this cause. The
+ * result is TRASH_FINAL if they do not enter it. */
+enum trash_cause operate_deletion_cause(const struct queue *q, enum trash_cause cause);
+
+/* Returns true if the operation is a purge whose messages do not enter the trash, because it selects
+ * them by their contents or their id. */
+bool bulk_is_final(const struct bulk *bulk);
+
 /* Returns true if a queue name is a valid host name label. */
 bool broker_is_host_label(struct slice name);
 

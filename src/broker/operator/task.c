@@ -1,7 +1,8 @@
 /* Runs tasks. A redrive or move scans the queue's messages in id order (broker/backlog/scan.h),
  * and pages in only those that it moves. A replay reads the archive with a backfill
  * (broker/topic/backfill.h). A promotion works like a move within one queue. It first waits until
- * the queue has received the delayed messages of its lag, or cannot take more.
+ * the queue has received the delayed messages of its lag, or cannot take more. A restore works like one
+ * move for each of its bins, and belongs to the queue that it fills.
  *
  * A step starts only after the previous step is committed, so a task cannot fill the
  * log faster than the cluster writes it. A rate-limited task waits before its first
@@ -29,6 +30,7 @@
 #include "queue/record/record_check.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
+#include "queue/trash/trash.h"
 
 #include <assert.h>
 #include <string.h>
@@ -192,6 +194,17 @@ count_remaining(const struct broker *b, const struct queue *q, uint64_t remainin
     remaining[REMAINING_ARCHIVED] = queue_lag(b->state, q);
 }
 
+/* Returns the number of messages in the bins of a restore from this number on. */
+static uint64_t
+count_in_bins(const struct state *s, const struct task_restore *restore, uint64_t first)
+{
+    uint64_t count = 0;
+    for (const struct queue *bin = task_restore_bin(s, restore, first); bin != NULL;
+         bin = task_restore_bin(s, restore, bin->number + 1))
+        count += bin->counts.messages;
+    return count;
+}
+
 static void
 end(struct broker *b, struct task_runner *task_runner, enum task_state state, unsigned failure)
 {
@@ -208,7 +221,11 @@ end(struct broker *b, struct task_runner *task_runner, enum task_state state, un
                        (task.kind == TASK_REDRIVE && queue_dead_target(b->state, q) != NULL);
     if (state == TASK_FINISHED && is_estimate)
         task.total = task.moved + task_runner->remaining[REMAINING_ARCHIVED];
-    memcpy(task.remaining, task_runner->remaining, sizeof task.remaining);
+    if (task.kind == TASK_RESTORE)
+        task.remaining[REMAINING_WAITING] +=
+            count_in_bins(b->state, &task.restore, task.restore.bin);
+    else
+        memcpy(task.remaining, task_runner->remaining, sizeof task.remaining);
     if (task.kind == TASK_MOVE)
         count_remaining(b, q, task.remaining);
     q->totals.tasks_failed += state == TASK_FAILED;
@@ -313,8 +330,9 @@ move(struct broker *b, struct message *m, struct queue *to, struct step *step)
 static struct scan_range
 source_range(const struct broker *b, const struct queue *q, enum task_kind kind)
 {
-    struct scan_range range = kind == TASK_REDRIVE ? scan_range_of_all_dead(b->state, q)
-                                                   : scan_range_of(b->state, q, false);
+    struct scan_range range = kind == TASK_REDRIVE
+                                  ? scan_range_of_all_dead(b->state, q)
+                                  : scan_range_of(b->state, task_source(b->state, q, kind), false);
     range.class = SCAN_FOR_TASK;
     return range;
 }
@@ -333,9 +351,11 @@ destination_of(const struct step *step, const struct message *m)
 {
     const struct queue *q = step->task_runner->lq->queue;
     bool is_from_dead = task_scan_kind(step->task) == TASK_REDRIVE && m->queue == q;
-    if ((m->state == MESSAGE_DEAD) != is_from_dead || !task_matches(step->task, m) ||
-        message_is_expired(m, step->b->clock.time_ms) ||
-        (m->queue != q && m->delivery.source_queue != q->number))
+    bool is_in_place =
+        m->queue->bin != NULL || ((m->state == MESSAGE_DEAD) == is_from_dead &&
+                                  (m->queue == q || m->delivery.source_queue == q->number));
+    if (!is_in_place || !task_matches(step->task, m) ||
+        message_is_expired(m, step->b->clock.time_ms))
         return NULL;
     if (step->task->kind == TASK_PROMOTE && m->ready_ms <= step->b->clock.time_ms)
         return NULL;
@@ -449,8 +469,8 @@ move_chosen(struct step *step, const struct scan_range *range)
     for (uint32_t i = 0; i < step->chosen_count; i++) {
         struct uuid low = step->has_paged_in ? scan_copy_bound(&ids[i], false) : ids[i];
         struct uuid high = step->has_paged_in ? scan_copy_bound(&ids[i], true) : ids[i];
-        if ((task_scan_kind(step->task) == TASK_REDRIVE &&
-             !move_between(step, &q->dead, &low, &high)) ||
+        if (((range->is_dead || range->source != NULL) &&
+             !move_between(step, range->is_dead ? &range->queue->dead : &q->dead, &low, &high)) ||
             (!range->is_dead && !move_between(step, &range->queue->messages, &low, &high))) {
             step->task_runner->seen = low;
             (void)scan_step_id(&step->task_runner->seen, true);
@@ -541,7 +561,7 @@ add_step(struct broker *b,
     task_count(b->state, q, task, step->logged, step->merged);
     batch_add(b, task_runner->lq, &record);
     task_runner->batch = batch_open_number(b);
-    if (task->kind != TASK_PROMOTE)
+    if (task->kind != TASK_PROMOTE && task->kind != TASK_RESTORE)
         q->totals.redriven += step->moved;
     /* Moving a message away may let the next message with its key be delivered. */
     dispatch_soon(b, leader_queue_use(task_source(b->state, q, task_scan_kind(task))));
@@ -593,6 +613,23 @@ end_due_delays(struct broker *b, struct leader_queue *lq)
     dispatch_soon(b, lq);
 }
 
+/* Continues a restore with its next bin. Returns false if there is none. */
+static bool
+begin_next_bin(struct broker *b, struct task_runner *task_runner)
+{
+    struct queue_task task = *task_running(task_runner->lq->queue, TASK_RESTORE);
+    const struct queue *done = state_queue(b->state, task.restore.bin);
+    const struct queue *next = task_restore_bin(b->state, &task.restore, task.restore.bin + 1);
+    if (next == NULL)
+        return false;
+    task.remaining[REMAINING_WAITING] += done == NULL ? 0 : done->counts.messages;
+    task.restore.bin = task_runner->source = next->number;
+    task_runner->seen = task_runner->last = (struct uuid){{0}};
+    decide(b, task_runner->lq, &task);
+    timer_set(b, &task_runner->timer, b->clock.time_ms);
+    return true;
+}
+
 /* Runs one step of a redrive or move, and then ends the task or schedules its next step.
  * Returns true if the task is still running and can run its next step at once. */
 static bool
@@ -607,13 +644,16 @@ move_step(struct broker *b, struct task_runner *task_runner)
         step.max = (uint32_t)left;
     if (task.kind == TASK_PROMOTE)
         end_due_delays(b, task_runner->lq);
-    bool is_done = walk(&step) || (task.max != 0 && step.moved == left);
+    bool is_at_end = walk(&step);
+    bool is_at_max = task.max != 0 && step.moved == left;
     task_runner->unlogged += step.moved - step.logged;
     task_runner->obstacle = step.error;
     if (step.logged > 0)
         add_step(b, task_runner, &task, &step);
     bytes_fini(&step.chosen);
     bytes_fini(&step.moves);
+    bool is_done =
+        is_at_max || (is_at_end && !(task.kind == TASK_RESTORE && begin_next_bin(b, task_runner)));
     unsigned failure = 0;
     if (is_done)
         failure = task_runner->has_strays ? FAILURE_NO_SOURCE_QUEUE : 0;
@@ -660,8 +700,11 @@ task_runner_step(struct broker *b, struct task_runner *task_runner)
         timer_set(b, &task_runner->timer, b->clock.time_ms + COMMIT_RETRY_MS);
     else if (task->target != 0 && state_queue(b->state, task->target) == NULL)
         end(b, task_runner, TASK_FAILED, FAILURE_NO_TARGET);
-    else if (task_source(b->state, task_runner->lq->queue, task_scan_kind(task))->number !=
-             task_runner->source)
+    else if (task->kind == TASK_RESTORE && state_queue(b->state, task->restore.bin) == NULL) {
+        if (!begin_next_bin(b, task_runner))
+            end(b, task_runner, TASK_FINISHED, 0);
+    } else if (task_source(b->state, task_runner->lq->queue, task_scan_kind(task))->number !=
+               task_runner->source)
         /* The permissions were checked for another dead-letter queue. */
         end(b, task_runner, TASK_CANCELLED, 0);
     else if (task->kind == TASK_PROMOTE && uuid_is_zero(&task_runner->last) &&
@@ -730,7 +773,7 @@ admit(const struct broker *b,
 static const struct queue *
 limited_queue(const struct broker *b, const struct queue *q, enum task_kind kind)
 {
-    if (kind == TASK_PROMOTE)
+    if (kind == TASK_PROMOTE || kind == TASK_RESTORE)
         return NULL;
     return queue_owns_dlq(q) || task_is_replay(kind) ? q : queue_of_dlq(b->state, q);
 }
@@ -817,6 +860,23 @@ plan_move(const struct broker *b,
     return FAILURE_NONE;
 }
 
+static enum failure
+plan_restore(const struct broker *b,
+             const struct queue *q,
+             const struct task_spec *spec,
+             struct queue_task *task)
+{
+    const char *source = spec->bin->bin->source_name;
+    task->restore =
+        (struct task_restore){spec->bin->number, spec->last_bin, bin_source_hash(spec->bin)};
+    task->total = count_in_bins(b->state, &task->restore, spec->bin->number);
+    if (spec->max != 0 && spec->max < task->total)
+        task->total = spec->max;
+    task->target = q->number;
+    memcpy(task->target_name, source, strnlen(source, sizeof task->target_name - 1));
+    return q->topic != NULL ? FAILURE_NO_TARGET : FAILURE_NONE;
+}
+
 static void
 copy_filters(const struct task_spec *spec, struct queue_task *task)
 {
@@ -843,7 +903,7 @@ copy_filters(const struct task_spec *spec, struct queue_task *task)
 static const struct queue *
 only_destination(const struct broker *b, const struct queue *q, const struct queue_task *task)
 {
-    if (task->target != 0)
+    if (task->target != 0 && task->kind != TASK_RESTORE)
         return task->target == q->number ? NULL : state_queue(b->state, task->target);
     return task->kind == TASK_MOVE || task->kind == TASK_DRY_REPLAY ? NULL : q;
 }
@@ -866,8 +926,9 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
         .forbids_expiry = spec->forbids_expiry && !task_has_cursor(spec->kind),
     };
     copy_filters(spec, &task);
-    enum failure code =
-        task_is_replay(task.kind) ? plan_replay(b, q, spec, &task) : plan_move(b, q, spec, &task);
+    enum failure code = task_is_replay(task.kind)   ? plan_replay(b, q, spec, &task)
+                        : task.kind == TASK_RESTORE ? plan_restore(b, q, spec, &task)
+                                                    : plan_move(b, q, spec, &task);
     if (code != FAILURE_NONE)
         return code;
     const struct queue *from = task_source(b->state, q, task_scan_kind(&task));

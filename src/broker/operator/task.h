@@ -1,4 +1,4 @@
-/* Runs tasks on the leader. A task is a long redrive, move, promotion or replay of messages
+/* Runs tasks on the leader. A task is a long redrive, move, restore, promotion or replay of messages
  * (queue/task.h). Each running task has one runner, which holds its leader-only state.
  * The runner is created when the task starts or when this node becomes the leader. */
 #ifndef HF_BROKER_TASK_H
@@ -29,6 +29,9 @@ struct task_spec {
     struct slice target;
     /* For a replay, the topic. It may be NULL if the queue has exactly one subscription. */
     const struct queue *topic;
+    /* For TASK_RESTORE, the oldest bin, and the number of the last bin of the same source to empty. */
+    const struct queue *bin;
+    uint64_t last_bin;
     struct slice key; /* A message key filter of at most LIMIT_KEY_BYTES. */
     /* For TASK_REDRIVE, a bit mask of enum dead_reason. 0 matches any reason. */
     uint8_t reasons;

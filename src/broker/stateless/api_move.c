@@ -29,6 +29,8 @@ start(struct broker *b, const struct queue *q, struct api_request *request)
 static enum failure
 cancel(struct broker *b, const struct queue *q, struct api_request *request)
 {
+    if (task_by_id(q, &request->task) == task_running(q, TASK_RESTORE))
+        return FAILURE_NO_TASK; /* The trash is invisible to clients. */
     enum failure code = broker_cancel_task(b, q, &request->task);
     if (code == FAILURE_NONE)
         request->tasks[request->task_count++] = *task_by_id(q, &request->task);

@@ -225,7 +225,9 @@ authz_allow_api(struct broker *b, const struct queue *q, struct api_request *req
 bool
 authz_allow_task(struct broker *b, const struct queue *q, const struct queue_task *task)
 {
-    if (!permits(b, task->credential, q->name, ROLE_ADMIN, ACCESS_MANAGE))
+    const struct queue *from =
+        task->kind == TASK_RESTORE ? task_source(b->state, q, task->kind) : q;
+    if (!permits(b, task->credential, from->name, ROLE_ADMIN, ACCESS_MANAGE))
         return false;
     if (task_returns_forwarded(task))
         return true; /* Each step checks the permissions on the origins. */
@@ -233,7 +235,7 @@ authz_allow_task(struct broker *b, const struct queue *q, const struct queue_tas
             authz_allow_shared(b, task->credential, q, ACCESS_MANAGE)) &&
            (task->credential.key < KEY_FIRST ||
             may_move_to(access_key_of(authz_keys(b), task->credential),
-                        slice_from_text(task->target_name)));
+                        slice_from_text(task->kind == TASK_RESTORE ? q->name : task->target_name)));
 }
 
 void

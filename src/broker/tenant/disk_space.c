@@ -23,6 +23,7 @@
  * disk, the reserve must hold both, and it is complete from 1 GiB on (raft/disk/reserve.c). The text of
  * FAILURE_MESSAGE_DISK states this divisor. */
 #define MESSAGE_DIVISOR  64
+#define TRASH_DIVISOR    4
 
 static int64_t
 used_bytes(const struct broker *b)
@@ -57,15 +58,39 @@ margin_of(const struct broker *b, const struct queue *q)
     return b->disk.space[store_of(q)].margin_bytes;
 }
 
-/* Returns the current free space on the disks of a store, minus
- * reserved_bytes. Archives and backlogs are normally on the same file system, so the
- * growth of both since the last report is subtracted. */
+/* Returns what remains of the reported free_bytes of a store, minus reserved_bytes, if the trash is
+ * deleted. Archives and backlogs are normally on the same file system, so the growth of both since
+ * the last report is subtracted. */
+static uint64_t
+left_of(const struct broker *b, enum store_kind kind, int64_t free_bytes, uint64_t reserved_bytes)
+{
+    int64_t growth = used_bytes(b) - b->disk.baseline_bytes[kind];
+    int64_t left =
+        free_bytes - growth - (int64_t)reserved_bytes + (int64_t)b->state->trash.file_bytes;
+    return left > 0 ? (uint64_t)left : 0;
+}
+
+/* Works like left_of() for the space of a majority. */
 static uint64_t
 free_above(const struct broker *b, enum store_kind kind, uint64_t reserved_bytes)
 {
-    int64_t growth = used_bytes(b) - b->disk.baseline_bytes[kind];
-    int64_t left = b->disk.space[kind].free_bytes - growth - (int64_t)reserved_bytes;
-    return left > 0 ? (uint64_t)left : 0;
+    return left_of(b, kind, b->disk.space[kind].free_bytes, reserved_bytes);
+}
+
+/* The shares of both stores count the trash as free, so it must yield to both. */
+uint64_t
+disk_space_trash_max_bytes(const struct broker *b, uint64_t adopted_bytes)
+{
+    uint64_t max_bytes = UINT64_MAX;
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++) {
+        const struct disk_space *space = &b->disk.space[kind];
+        if (space->fullest_margin_bytes != 0)
+            max_bytes = min_u64(max_bytes,
+                                left_of(b, kind, space->fullest_free_bytes + (int64_t)adopted_bytes,
+                                        space->fullest_margin_bytes) /
+                                    TRASH_DIVISOR);
+    }
+    return max_bytes;
 }
 
 uint64_t
@@ -84,7 +109,8 @@ uint64_t
 disk_space_total_bytes(const struct broker *b, enum store_kind kind)
 {
     uint64_t margin = b->disk.space[kind].margin_bytes;
-    uint64_t files_bytes = b->state->accounts.sum.bytes[ACCOUNT_ARCHIVE] + b->state->backlog_bytes;
+    uint64_t files_bytes = b->state->accounts.sum.bytes[ACCOUNT_ARCHIVE] + b->state->backlog_bytes -
+                           b->state->trash.file_bytes;
     return margin == 0 ? UINT64_MAX : max_u64(free_above(b, kind, 0) + files_bytes, margin);
 }
 

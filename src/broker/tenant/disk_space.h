@@ -13,6 +13,9 @@
  * The same rules apply to the sum of what one tenant has stored in all queues and topics
  * (broker/tenant/storage_quota.h).
  *
+ * The files of the trash count as free space, because the trash shrinks as the disk fills
+ * (broker/trash/trash_bounds.h).
+ *
  * All shares shrink together as the disk fills. The largest user therefore reaches its share
  * first, and the space that is free at that moment remains for the smaller users. Core thread
  * only. */
@@ -36,6 +39,9 @@ struct disk_space {
     /* The space that should remain free for the Raft log (store/space.c). It is 0 if the
      * disks are unknown, and they then count as unlimited. */
     uint64_t margin_bytes;
+    /* The same two numbers for the member that has the least space above its margin. */
+    int64_t fullest_free_bytes;
+    uint64_t fullest_margin_bytes;
 };
 
 /* Tells the broker how much disk space is free for archives or for backlogs, as of the
@@ -114,6 +120,11 @@ uint64_t disk_space_message_max_bytes(const struct broker *b);
 /* Returns true if the disks have space for another PAGE_OUT record. Page-out continues on disks
  * that count as full, because the next snapshot shrinks by as much as the segments grow. */
 bool disk_space_allows_page_out(const struct broker *b);
+
+/* Returns how large the files of the trash may be after it has adopted adopted_bytes more, or
+ * UINT64_MAX if the space is unknown. That is a quarter of the space above the margin that the fullest
+ * member would have without the trash. */
+uint64_t disk_space_trash_max_bytes(const struct broker *b, uint64_t adopted_bytes);
 
 /* Returns true if the statistics segments may grow. Together they may use as much space as remains
  * free above the margin. */

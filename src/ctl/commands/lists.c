@@ -131,6 +131,17 @@ static const struct list TASKS = {{"task", "list"},
                                    {"total", "total", CELL_NUMBER},
                                    {"started (UTC)", "started_ms", CELL_TIME}}};
 
+static const struct list BINS = {{"trash", "list"},
+                                 "bins",
+                                 {{"bin", "bin", CELL_TEXT},
+                                  {"source", "source", CELL_TEXT},
+                                  {"cause", "cause", CELL_TEXT},
+                                  {"dead", "dead", CELL_FLAG},
+                                  {"messages", "messages", CELL_NUMBER},
+                                  {"bytes", "bytes", CELL_NUMBER},
+                                  {"ends (UTC)", "ends_ms", CELL_TIME},
+                                  {"incomplete by", "missed", CELL_RARE_NUMBER}}};
+
 static const struct list SCHEDULES = {{"schedule", "list"},
                                       "schedules",
                                       {{"name", "name", CELL_TEXT},
@@ -404,8 +415,8 @@ static const struct list *
 find_list(const struct command_def *c)
 {
     static const struct list *const lists[] = {
-        &QUEUES,        &MEMBERS,   &SESSIONS,    &LOGINS,    &KEYS,     &TASKS,    &TOPICS,
-        &SUBSCRIPTIONS, &SCHEDULES, &CONNECTIONS, &EXCHANGES, &BINDINGS, &POLICIES, &HOSTS};
+        &QUEUES,    &MEMBERS,     &SESSIONS,  &LOGINS,   &KEYS,     &TASKS, &TOPICS, &SUBSCRIPTIONS,
+        &SCHEDULES, &CONNECTIONS, &EXCHANGES, &BINDINGS, &POLICIES, &HOSTS, &BINS};
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
         if (strcmp(lists[i]->words[0], c->noun) == 0 && strcmp(lists[i]->words[1], c->verb) == 0)
             return lists[i];
@@ -511,6 +522,9 @@ make_status(struct control_reply *a)
     if (history.size > 0)
         bytes_printf(&text, "history: %.*s\n", (int)history.size, (const char *)history.data);
     put_backup(&a->fields, &text);
+    struct slice trash = reply_text(&a->fields, "trash_note");
+    if (trash.size > 0)
+        bytes_printf(&text, "%.*s\n", (int)trash.size, (const char *)trash.data);
     put_problems(&a->fields, &text);
     put_table(&STATUS_QUEUES, a, "\n", &text);
     uint64_t temporary = reply_u64(&a->fields, "temporary_count");

@@ -22,6 +22,9 @@ put_purge(const struct options *o,
         bytes_printf(out, " matching '%s'", o->filter);
     bytes_put_text(out, name.size > 0 ? " from the queue " : " from the queue");
     bytes_put_slice(out, name);
+    if (dry != NULL && reply_u64(dry, "in_trash") > 0)
+        bytes_printf(out, ", and %llu from its trash",
+                     (unsigned long long)reply_u64(dry, "in_trash"));
     bytes_put_u8(out, '?');
 }
 
@@ -35,6 +38,19 @@ void
 ctl_dlq_purge_question(const struct options *o, const struct json_object *dry, struct bytes *out)
 {
     put_purge(o, dry, "dead letter", out);
+}
+
+void
+ctl_trash_delete_question(const struct options *o, const struct json_object *dry, struct bytes *out)
+{
+    if (dry == NULL)
+        return;
+    unsigned long long count = reply_u64(dry, "deleted");
+    bytes_printf(out, "Delete %llu message%s", count, plural(count));
+    if (o->filter != NULL)
+        bytes_printf(out, " matching '%s'", o->filter);
+    bytes_printf(out, " from the trash for good%s?",
+                 o->is_forced ? ", and all that still arrive" : "");
 }
 
 void

@@ -424,6 +424,8 @@ add_send(struct transaction *t, const struct publish *p)
     t->reports_unroutable |= p->is_mandatory;
     t->is_overflow_fatal |= p->tag == 0 && !p->is_lookup;
     unsigned code = transaction_add_send(t, &p->destination->target, &p->fields);
+    if (code == 0)
+        t->sends[t->send_count - 1].is_kept = p->fields.fields.durability == 2 && !p->is_mandatory;
     if (code == 0 && p->is_lookup)
         t->has_routes = t->sends[t->send_count - 1].is_lookup = true;
     return code == 0 && p->route != NULL ? transaction_add_route(t, p->route) : code;

@@ -203,8 +203,10 @@ description_init(struct description *d,
     d->delivered_count = source->attribute_count;
     if (fields->type == BODY_AMQP)
         add_amqp_properties(d, slice_of(message->data, fields->body_size));
-    else if (fields->attributes_kind == ATTRIBUTES_AMQP091)
+    else if (fields->attributes_kind == ATTRIBUTES_AMQP091) {
         add_amqp091_properties(d, content_amqp091_block(message, fields));
+        d->routing_key = amqp091_block_read(content_amqp091_block(message, fields)).routing_key;
+    }
     if (!is_large)
         add_celery_envelope(d);
     add(d, slice_from_text("kind"), labels.kind);
@@ -251,5 +253,6 @@ description_has(const struct description *d, struct slice name, struct slice val
     for (size_t i = 0; i < d->attribute_count; i++)
         if (slice_equal(d->attributes[i].name, name) && slice_equal(d->attributes[i].value, value))
             return true;
-    return false;
+    return slice_equal_text(name, ROUTING_KEY_NAME) && value.size > 0 &&
+           slice_equal(d->routing_key, value);
 }

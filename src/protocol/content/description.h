@@ -11,6 +11,9 @@
 #include "encoding/publisher_id.h"
 #include "protocol/content/content.h"
 
+/* The name under which description_has() finds the routing key. */
+#define ROUTING_KEY_NAME "routing-key"
+
 /* The slices point into the stored message or into the description, which must not be copied. */
 struct description {
     struct slice body; /* Without an encoding. */
@@ -23,6 +26,7 @@ struct description {
     /* The name of the task or the type of the message, or empty. It is UTF-8 of at most
      * LIMIT_MESSAGE_NAME_BYTES, without commas and control characters. */
     struct slice name;
+    struct slice routing_key; /* The routing key of AMQP 0-9-1, or empty. */
 
     /* The remaining fields are private. */
     struct content content;
@@ -49,7 +53,7 @@ struct slice description_task_id(struct slice body, uint8_t buffer[PUBLISHER_ID_
 bool description_is_hidden(const struct description *d, size_t index);
 /* Returns true if the body or the value of an attribute contains the text, which is not empty. */
 bool description_contains(const struct description *d, struct slice text);
-/* Returns true if an attribute has exactly this name and value. */
+/* Returns true if an attribute, or the routing key, has exactly this name and value. */
 bool description_has(const struct description *d, struct slice name, struct slice value);
 
 #endif

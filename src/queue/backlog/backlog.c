@@ -16,6 +16,7 @@
 #include "queue/message/keys.h"
 #include "queue/message/waiting.h"
 #include "queue/tenant/tenant.h"
+#include "queue/trash/trash.h"
 
 #include <string.h>
 
@@ -137,6 +138,17 @@ count_stats(struct state *s, struct queue *q, const struct backlog_segment *g, u
     q->stats_bytes += sign * g->size_bytes;
 }
 
+/* Works like backlog_count() for the counters that only a bin has. g may be NULL. */
+static void
+count_in_bin(struct state *s, struct bin *bin, const struct backlog_segment *g, uint64_t sign)
+{
+    if (g == NULL)
+        return;
+    s->trash.segments += sign;
+    s->trash.file_bytes += sign * g->size_bytes;
+    bin->adopted_bytes += g->origin != 0 ? sign * g->left.memory_bytes : 0;
+}
+
 void
 backlog_swap(struct state *s,
              struct queue *q,
@@ -162,12 +174,19 @@ backlog_swap(struct state *s,
         tree_insert(&q->streams, &now->in_streams);
         backlog_count(&q->counts, now, 1);
         s->backlog_segments++;
-        subset_add(q, SUBSET_BACKLOGS);
+
         s->backlog_bytes += now->size_bytes;
         charges_apply(&s->accounts, now->charges, ACCOUNT_BACKLOG, 1);
     }
     account_add(&s->accounts, q->tenant->account, ACCOUNT_SEGMENTS,
                 backlog_cost_bytes(now) - backlog_cost_bytes(old));
+    if (q->bin != NULL) {
+        count_in_bin(s, q->bin, old, UINT64_MAX);
+        count_in_bin(s, q->bin, now, 1);
+        return;
+    }
+    if (now != NULL && !backlog_is_stats(now))
+        subset_add(q, SUBSET_BACKLOGS);
     const struct backlog_segment *changed = now != NULL ? now : old;
     if (changed != NULL && changed->stream.key_size > 0) {
         key_plan_swap(q, old, now);
@@ -185,6 +204,19 @@ backlog_find(const struct queue *q, uint64_t id)
     struct tree_node *node = tree_find(&q->segments, &id, compare_with_id);
     return backlog_segment_at(node != NULL ? node
                                            : tree_find(&q->stats_segments, &id, compare_with_id));
+}
+
+struct backlog_segment *
+backlog_find_file(const struct state *s, uint64_t queue, uint64_t id)
+{
+    const struct queue *q = state_queue(s, queue);
+    struct backlog_segment *g = q == NULL ? NULL : backlog_find(q, id);
+    if (g != NULL && g->origin == 0)
+        return g;
+    BIN_FOREACH (bin, s)
+        if (bin->bin->source == queue && (g = backlog_find(bin, id)) != NULL && g->origin != 0)
+            return g;
+    return NULL;
 }
 
 struct backlog_segment *
@@ -310,6 +342,8 @@ backlog_stream_fits(const struct queue *q, const struct backlog_stream *stream)
 {
     if (q->topic != NULL)
         return false;
+    if (q->bin != NULL) /* It adopts the streams of every key-mode. */
+        return stream->kind != BACKLOG_STATS && (stream->kind == BACKLOG_DEAD) == q->bin->is_dead;
     return stream->kind == BACKLOG_DEAD || backlog_is_delay_stream(q, stream) ||
            (stream->kind == waiting_kind(q) && (stream->key_size == 0 || keys_are_used(q)));
 }

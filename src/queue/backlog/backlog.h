@@ -131,6 +131,9 @@ struct backlog_segment {
     uint32_t snapshot_generation; /* See message.snapshot_generation. */
     struct backlog_leader_fields leader;
     uint64_t queue; /* The queue number. */
+    /* If a bin (queue/trash/trash.h) has adopted the segment, the number of the queue that has written
+     * it. Otherwise 0. */
+    uint64_t origin;
     uint64_t id;
     struct backlog_stream stream;
     uint8_t plan_wait; /* The enum key_wait of the list that contains in_plan. */
@@ -203,6 +206,23 @@ backlog_segment_at(const struct tree_node *node)
 
 /* Returns the queue's segment with this id, which may be a statistics segment, or NULL. */
 struct backlog_segment *backlog_find(const struct queue *q, uint64_t id);
+
+/* Returns the queue number in the name of the segment's file and in its stored messages. */
+static inline uint64_t
+backlog_file_queue(const struct backlog_segment *g)
+{
+    return g->origin != 0 ? g->origin : g->queue;
+}
+
+/* Returns the segment whose file has this name, or NULL. O(bins) unless the queue still has it. */
+struct backlog_segment *backlog_find_file(const struct state *s, uint64_t queue, uint64_t id);
+
+/* Returns the number of segments with messages outside the trash. */
+static inline uint64_t
+backlog_live_segments(const struct state *s)
+{
+    return s->backlog_segments - s->trash.segments;
+}
 
 /* Returns the queue's segment of messages with the lowest id above `after`, or NULL. Pass 0 to get
  * the first one. An iteration by id can continue across paging operations. */
@@ -393,8 +413,9 @@ void backlog_page_in(struct state *s,
                      void (*resident_cb)(void *ctx, struct message *m),
                      void *ctx);
 
-/* Deletes segments with all their remaining messages. `ids` is the content of a SEGMENT_DROP
- * record: 1 to BACKLOG_PAGE_MESSAGES different segment ids of 8 bytes each. */
+/* Removes segments with all their remaining messages. The reason decides whether they enter the
+ * trash. `ids` is the content of a SEGMENT_DROP record: 1 to BACKLOG_PAGE_MESSAGES different segment
+ * ids of 8 bytes each. */
 void backlog_drop(struct state *s, struct queue *q, struct slice ids, enum removal_reason reason);
 
 /* --- Building a PAGE_IN record on the leader (backlog_ops.c) --- */

@@ -7,6 +7,7 @@
 #include "queue/key_table.h"
 #include "queue/record/record_codec.h"
 #include "queue/snapshot/digest.h"
+#include "queue/trash/trash.h"
 
 #include <string.h>
 
@@ -93,8 +94,8 @@ record_page_in_is_valid(uint64_t queue, const struct record_page_in *page)
     uint64_t min_number = 0;
     uint32_t count = 0;
     for (struct slice rest = page->messages; rest.size > 0; count++) {
-        if (stored_message_next(&rest, page->segment, &stored) != ST_OK || stored.queue != queue ||
-            stored.number < min_number)
+        if (stored_message_next(&rest, page->segment, &stored) != ST_OK ||
+            (stored.queue != queue && queue < BIN_FIRST_NUMBER) || stored.number < min_number)
             return false;
         min_number = (uint64_t)stored.number + 1;
     }
@@ -159,6 +160,8 @@ static CODEC_INLINE void
 code_segment(struct record_codec c, struct backlog_segment *g)
 {
     CODE_QUEUE_NUMBER(c, g->queue);
+    if (g->queue >= BIN_FIRST_NUMBER)
+        CODE_QUEUE_NUMBER(c, g->origin);
     CODE_U64(c, g->id);
     CODE_U32(c, g->size_bytes);
     CODE_U32(c, g->crc);
@@ -239,7 +242,9 @@ snapshot_backlog_get(struct state *s, struct reader *r, uint64_t *digest)
     if (!snapshot_backlog_get_fields(r, &fields))
         return ST_CORRUPT;
     struct queue *q = state_queue(s, fields.queue);
-    if (q == NULL || backlog_find(q, fields.id) != NULL)
+    if (q == NULL || backlog_find(q, fields.id) != NULL ||
+        (q->bin != NULL &&
+         (backlog_is_stats(&fields) || (fields.origin != 0 && fields.origin != q->bin->source))))
         return ST_CORRUPT;
     fields.charges = charges_decode(r, fields.size_bytes);
     if (r->bad)

@@ -48,6 +48,13 @@ void backlog_append_stats(
  * does not match the queue, or NULL if it matches. */
 const char *backlog_mismatch(const struct queue *q, const struct record *record);
 
+/* Removes g from the manifest of q without counting that in the ledger of q. A bin adopts the segment
+ * if the trash accepts it for this cause. */
+void backlog_discard(struct state *s,
+                     struct queue *q,
+                     struct backlog_segment *g,
+                     enum trash_cause cause);
+
 /* Calls state.backlog_cb for each segment of q, so that the node deletes the segment's
  * file. Call this function when the deletion of the queue is committed. */
 void backlog_report_deleted(struct state *s, const struct queue *q);

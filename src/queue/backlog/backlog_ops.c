@@ -16,9 +16,11 @@
 #include "queue/message/keys.h"
 #include "queue/message/ledger.h"
 #include "queue/message/move.h"
+#include "queue/message/outcomes.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/stats_extremes.h"
 #include "queue/topic/envelope.h"
+#include "queue/trash/trash.h"
 #include "queue/undo_records.h"
 #include "queue/work_steps.h"
 
@@ -32,6 +34,7 @@ struct segment_update {
      * a reference to it. */
     struct backlog_segment *now;
     struct blob *appended; /* The bytes that a page-out appends, or NULL. Owned. */
+    bool keeps_file;       /* True if a bin adopts the removed segment. */
 };
 
 static void
@@ -111,14 +114,14 @@ static void
 commit(struct state *s, struct segment_update *update)
 {
     const struct backlog_segment *g = update->now != NULL ? update->now : update->old;
-    struct backlog_change change = {.queue = g->queue, .segment = g->id};
+    struct backlog_change change = {.queue = backlog_file_queue(g), .segment = g->id};
     if (update->appended != NULL) {
         change.bytes = update->appended;
         change.offset = g->size_bytes - update->appended->size;
         change.crc = g->crc;
         change.is_stats = backlog_is_stats(g);
     }
-    if (update->appended != NULL || update->now == NULL)
+    if (update->appended != NULL || (update->now == NULL && !update->keeps_file))
         report(s, &change);
     backlog_segment_put(update->old);
     update_discard(update);
@@ -145,19 +148,27 @@ install(struct state *s, struct queue *q, struct segment_update *update)
     undo->backlog.old = update->old;
     undo->backlog.now = update->now;
     undo->backlog.appended = update->appended;
+    undo->backlog.keeps_file = update->keeps_file;
+}
+
+static struct segment_update
+update_of(const struct undo_record *undo)
+{
+    return (struct segment_update){undo->backlog.old, undo->backlog.now, undo->backlog.appended,
+                                   undo->backlog.keeps_file};
 }
 
 void
 backlog_commit_undo(struct state *s, const struct undo_record *undo)
 {
-    struct segment_update update = {undo->backlog.old, undo->backlog.now, undo->backlog.appended};
+    struct segment_update update = update_of(undo);
     commit(s, &update);
 }
 
 void
 backlog_undo(struct state *s, const struct undo_record *undo)
 {
-    struct segment_update update = {undo->backlog.old, undo->backlog.now, undo->backlog.appended};
+    struct segment_update update = update_of(undo);
     backlog_swap(s, undo->backlog.queue, update.now, update.old);
     /* Release the manifest's reference to the new entry. update_discard() releases the
      * undo record's reference. */
@@ -171,7 +182,7 @@ backlog_report_deleted(struct state *s, const struct queue *q)
 {
     for (const struct backlog_segment *g = backlog_file_after(q, 0); g != NULL;
          g = backlog_file_after(q, g->id))
-        report(s, &(struct backlog_change){.queue = q->number, .segment = g->id});
+        report(s, &(struct backlog_change){.queue = backlog_file_queue(g), .segment = g->id});
 }
 
 /* --- Page-out --- */
@@ -251,7 +262,7 @@ describe_appended(struct backlog_segment *g, const struct message *m, size_t sto
     g->last_ready_ms = max_u64(g->last_ready_ms, m->ready_ms);
     g->last_order = m->order;
     g->size_bytes += (uint32_t)stored_bytes;
-    charges_add(&g->charges, m->fields.account, (uint32_t)stored_bytes);
+    charges_add(&g->charges, message_account(m->queue, m), (uint32_t)stored_bytes);
     g->count++;
     count_message(&g->left, m, stored_bytes, 1);
 }
@@ -312,7 +323,7 @@ check_page_out(const struct queue *q, const struct record_page_out *page, size_t
     if (!backlog_stream_fits(q, &page->stream))
         return "the queue cannot have a segment of this stream";
     if (page->offset != (g == NULL ? 0 : g->size_bytes) ||
-        (g != NULL && !backlog_is_same_stream(&g->stream, &page->stream)))
+        (g != NULL && (g->origin != 0 || !backlog_is_same_stream(&g->stream, &page->stream))))
         return "the record does not continue its segment";
     *ret_bytes = 0;
     for (size_t i = 0; i < page->ids.size / UUID_SIZE; i++) {
@@ -399,7 +410,7 @@ finish_page_out(struct state *s,
     for (uint32_t i = 0; i < page->ids.size / UUID_SIZE; i++, stored += get_u32(stored)) {
         struct message *m = listed_message(q, page, i);
         assert(m != NULL && "the record lists a message twice");
-        if (message_owns_job_id(m))
+        if (message_owns_job_id(m) && q->bin == NULL)
             job_index_page_out(s, m, page->segment, first + i, get_u32(stored));
         message_unload(s, m);
     }
@@ -409,7 +420,7 @@ finish_page_out(struct state *s,
 struct backlog_segment *
 backlog_page_out(struct state *s, struct queue *q, struct record_page_out *page)
 {
-    struct segment_update update = {NULL, NULL, NULL};
+    struct segment_update update = {};
     const char *fault = prepare_page_out(q, page, &update);
     assert(fault == NULL && "the leader chose messages that cannot be paged out");
     page->size_bytes = update.appended->size;
@@ -421,7 +432,7 @@ backlog_page_out(struct state *s, struct queue *q, struct record_page_out *page)
 void
 backlog_apply_page_out(struct state *s, struct queue *q, const struct record_page_out *page)
 {
-    struct segment_update update = {NULL, NULL, NULL};
+    struct segment_update update = {};
     const char *fault = prepare_page_out(q, page, &update);
     assert(fault == NULL && "the PAGE_OUT record does not match the queue");
     assert(compare_page_out(page, &update) == NULL &&
@@ -611,7 +622,7 @@ backlog_page_in(struct state *s,
                 void (*resident_cb)(void *ctx, struct message *m),
                 void *ctx)
 {
-    struct segment_update update = {NULL, NULL, NULL};
+    struct segment_update update = {};
     struct stored_message stored;
     struct slice rest = page->messages;
     const char *fault = prepare_page_in(q, page, &update);
@@ -699,7 +710,36 @@ count_dropped(struct ledger *change, const struct backlog_segment *g, enum remov
                                ? g->left.messages - g->left.delivered
                                : 0;
     change->removed[REMOVED_EXPIRED_UNDELIVERED] += undelivered;
-    change->removed[reason] += g->left.messages - undelivered;
+    change->removed[outcome_ledger_reason((uint8_t)reason)] += g->left.messages - undelivered;
+}
+
+/* Adds a copy of the entry g to a bin. A bin delivers nothing, so the copy needs no key table. */
+static void
+adopt(struct state *s, struct queue *bin, const struct backlog_segment *g, uint64_t next_order)
+{
+    struct backlog_segment *copy = copy_segment(g, g->gone_bytes);
+    copy->queue = bin->number;
+    copy->origin = g->queue;
+    copy->leader = (struct backlog_leader_fields){.append_batch = g->leader.append_batch,
+                                                  .used_ms = s->outcomes.entry_ms};
+    blob_put(copy->key_table);
+    mem_free(copy->charges);
+    copy->key_table = NULL;
+    copy->charges = NULL;
+    charges_add(&copy->charges, 0, copy->size_bytes);
+    ledger_add(s, bin, &(struct ledger){.entered = g->left.messages});
+    bin->next_order = max_u64(bin->next_order, next_order);
+    bin->bin->adoptions++;
+    install(s, bin, &(struct segment_update){.now = copy});
+}
+
+void
+backlog_discard(struct state *s, struct queue *q, struct backlog_segment *g, enum trash_cause cause)
+{
+    struct queue *bin = trash_bin_for_segment(s, q, g, cause);
+    if (bin != NULL)
+        adopt(s, bin, g, q->next_order);
+    install(s, q, &(struct segment_update){.old = g, .keeps_file = bin != NULL});
 }
 
 void
@@ -708,12 +748,12 @@ backlog_drop(struct state *s, struct queue *q, struct slice ids, enum removal_re
     struct ledger change = {0};
     stats_extremes_note(s, q);
     for (size_t at = 0; at < ids.size; at += sizeof(uint64_t)) {
-        struct segment_update update = {.old = backlog_find(q, get_u64(ids.data + at))};
-        assert(update.old != NULL && "the record drops an unknown segment");
-        count_dropped(&change, update.old, reason);
-        if (!backlog_is_stats(update.old))
-            drops_count_segment(s, q, update.old, reason);
-        install(s, q, &update);
+        struct backlog_segment *g = backlog_find(q, get_u64(ids.data + at));
+        assert(g != NULL && "the record drops an unknown segment");
+        count_dropped(&change, g, reason);
+        if (!backlog_is_stats(g))
+            drops_count_segment(s, q, g, reason);
+        backlog_discard(s, q, g, trash_cause_of(reason));
     }
     ledger_add(s, q, &change);
 }
@@ -721,7 +761,7 @@ backlog_drop(struct state *s, struct queue *q, struct slice ids, enum removal_re
 const char *
 backlog_mismatch(const struct queue *q, const struct record *record)
 {
-    struct segment_update update = {NULL, NULL, NULL};
+    struct segment_update update = {};
     const char *fault = NULL;
     if (record->type == RECORD_PAGE_OUT) {
         fault = prepare_page_out(q, &record->page_out, &update);

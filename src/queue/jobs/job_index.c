@@ -113,6 +113,8 @@ job_index_next(const struct job_entry *job)
 uint64_t
 job_index_count_stale(const struct queue *q)
 {
+    if (q->bin != NULL)
+        return 0;
     uint64_t count = q->jobs == NULL ? 0 : q->jobs->paged_count;
     SEGMENT_FOREACH (g, q)
         count -= g->left.jobs;
@@ -257,9 +259,9 @@ job_index_move(struct state *s, const struct message *m, const struct message_po
     bool is_paging_out = to->is_uncounted && to->state == MESSAGE_NONE;
     if (is_paging_out || (was_live && is_live && to->queue == m->queue))
         return to->delivery.has_lost_job_id;
-    if (message_owns_job_id(m))
+    if (message_owns_job_id(m) && m->queue->bin == NULL)
         set_entry(s, m->queue, hash, NULL);
-    if (!is_live || to->delivery.source_queue != 0)
+    if (!is_live || to->delivery.source_queue != 0 || to->queue->bin != NULL)
         return to->delivery.has_lost_job_id;
     /* A message that has lost its id must not take it when it arrives ahead of the owner. */
     if (to->delivery.has_lost_job_id || job_index_find(to->queue, hash) != NULL)
@@ -401,7 +403,7 @@ job_index_find_fault(const struct queue *q)
     }
     for (struct tree_node *n = tree_first(&q->messages); n != NULL; n = tree_next(n)) {
         const struct message *m = CONTAINER_OF(n, struct message, in_ids);
-        if (!message_owns_job_id(m))
+        if (!message_owns_job_id(m) || q->bin != NULL)
             continue;
         const struct job_entry *job = lookup(q, message_job_id(m).data);
         if (job == NULL || job->segment != 0 || uuid_compare(&job->id, &m->id) != 0)

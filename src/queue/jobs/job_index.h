@@ -10,7 +10,7 @@
  *
  * Invariants, which state_check() verifies:
  *
- *   J1 The entries that are not stale are exactly those of the owners.
+ *   J1 The entries that are not stale are exactly those of the owners. A bin has no entries.
  *   J2 Only the entries of paged-out messages are charged to an account. A page-out frees more
  *      than that, so no change of the index needs an admission of its own.
  *

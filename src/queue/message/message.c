@@ -12,8 +12,10 @@
 #include "queue/message/producer.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/topic/shared.h"
+#include "queue/trash/trash.h"
 
 #include <assert.h>
+#include <string.h>
 
 /* Allocates a message in the state MESSAGE_NONE. */
 static inline struct message *
@@ -198,8 +200,9 @@ message_redrive(
         message_remove(s, m, REMOVED_MERGED);
         return;
     }
-    bool is_transfer = to != m->queue && to->number != m->delivery.source_queue &&
-                       !origin_matches(m, slice_from_text(to->name));
+    const struct bin *bin = m->queue->bin;
+    bool is_transfer = bin != NULL || (to != m->queue && to->number != m->delivery.source_queue &&
+                                       !origin_matches(m, slice_from_text(to->name)));
     uint64_t ready_ms = is_transfer && m->ready_ms > now_ms ? m->ready_ms : now_ms;
     struct message_position position = message_waiting_position(m, order, ready_ms);
     position.deliveries = position.delivery.deliveries_before = 0;
@@ -209,9 +212,11 @@ message_redrive(
     position_renew_delayed(&position, &m->fields, now_ms, ready_ms);
     position_enter(&position, &m->fields, to);
     if (to != m->queue) {
-        position.has_outcome = true;
+        position.has_outcome = bin == NULL;
         position.removal = REMOVED_MOVED;
-        position.delivery.source_queue = 0;
+        /* A message that is restored to its dead-letter queue can still be redriven from there. */
+        if (bin == NULL || strcmp(bin->source_name, to->name) != 0)
+            position.delivery.source_queue = 0;
         position.delivery.first_ms = 0;
         position_invalidate_handle(&position);
     }
@@ -229,11 +234,14 @@ message_remove(struct state *s, struct message *m, enum removal_reason reason)
         reason = REMOVED_EXPIRED_UNDELIVERED;
     position.state = MESSAGE_NONE;
     position.consumer = NULL;
-    position.removal = (uint8_t)reason;
+    position.removal = (uint8_t)(reason == REMOVED_PURGED ? REMOVED_DELETED : reason);
     /* A leader that drops its durability-0 messages has stopped recording outcomes. */
     position.has_outcome = reason != REMOVED_LOST || m->fields.durability > 0;
-    if (reason != REMOVED_ACKED)
+    if (reason != REMOVED_ACKED) {
+        position.has_outcome &= m->queue->bin == NULL;
         drops_count_message(s, m, reason);
+        trash_redirect(s, m, trash_cause_of(reason), &position);
+    }
     message_move(s, m, &position, NULL);
 }
 

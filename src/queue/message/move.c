@@ -38,8 +38,9 @@ count(struct state *s,
         snapshot_touch_queue(s->snapshot, m->queue);
         snapshot_touch_queue(s->snapshot, to->queue);
     }
-    uint8_t removal =
-        to->state == MESSAGE_NONE ? outcome_ledger_reason(to->removal) : REMOVED_MOVED;
+    uint8_t removal = to->state == MESSAGE_NONE || to->queue->bin != NULL
+                          ? outcome_ledger_reason(to->removal)
+                          : REMOVED_MOVED;
     if (m->state != MESSAGE_NONE)
         ledger_of(m->queue, m)->removed[removal]++;
     if (to->state != MESSAGE_NONE)

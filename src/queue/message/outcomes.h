@@ -24,6 +24,8 @@
 #define REMOVED_CANCELLED ((enum removal_reason)REMOVAL_REASONS)
 #define REMOVED_REPLACED  ((enum removal_reason)(REMOVAL_REASONS + 1))
 #define OUTCOME_REMOVALS  (REMOVAL_REASONS + 2)
+/* In PURGE and SEGMENT_DROP records, this is a REMOVED_DELETED whose messages enter the trash. */
+#define REMOVED_PURGED    ((enum removal_reason)OUTCOME_REMOVALS)
 
 struct outcome_chunk;
 

@@ -27,6 +27,7 @@
 #include "queue/topic/shared.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
+#include "queue/trash/trash.h"
 #include "queue/undo.h"
 
 #include <assert.h>
@@ -159,7 +160,10 @@ apply_fields(struct state *s, struct queue *q, const struct record *record, uint
 {
     switch (record->type) {
     case RECORD_QUEUE_DELETE:
-        queue_delete(s, q);
+        queue_delete(s, q, record->trash_cause);
+        break;
+    case RECORD_BIN_CREATE:
+        trash_create_exchange_bin(s, record->exchange, now_ms);
         break;
     case RECORD_LOGIN_SET:
         queue_set_login(s, q, &record->login);

@@ -15,6 +15,7 @@
 #include "queue/message/drops.h"
 #include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
+#include "queue/message/outcomes.h"
 #include "queue/policy.h"
 #include "queue/record/early_layout.h"
 #include "queue/record/record_check.h"
@@ -263,6 +264,14 @@ code_return(struct record_codec c, struct record_return *back)
 }
 
 static void
+code_bulk_removal(struct record_codec c, uint8_t *removal)
+{
+    CODE_U8(c, *removal);
+    if (*removal == REMOVED_PURGED)
+        code_require_version(c, TRASH_SINCE);
+}
+
+static void
 code_bulk(struct record_codec c, enum record_type type, struct record_bulk *bulk)
 {
     if (c.is_decoding)
@@ -277,7 +286,7 @@ code_bulk(struct record_codec c, enum record_type type, struct record_bulk *bulk
     if (type == RECORD_REDRIVE)
         CODE_U64(c, bulk->order);
     else
-        CODE_U8(c, bulk->removal);
+        code_bulk_removal(c, &bulk->removal);
     code_slice_data(c, &bulk->key);
 }
 
@@ -333,9 +342,14 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
 {
     switch (record->type) {
     case RECORD_NOOP:
-    case RECORD_QUEUE_DELETE:
     case RECORD_TOPIC_CREATE:
     case RECORD_QUEUE_DEDICATE:
+        return ST_OK;
+    case RECORD_QUEUE_DELETE:
+        CODE_SINCE(c, TRASH_SINCE, CODE_U8, record->trash_cause);
+        return ST_OK;
+    case RECORD_BIN_CREATE:
+        code_rest(c, &record->exchange);
         return ST_OK;
     case RECORD_EPOCH:
         CODE_U64(c, record->leader);
@@ -494,7 +508,7 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
         record_page_in_code(c, &record->page_in);
         return ST_OK;
     case RECORD_SEGMENT_DROP:
-        CODE_U8(c, record->segments_removal);
+        code_bulk_removal(c, &record->segments_removal);
         code_rest(c, &record->segments);
         return ST_OK;
     case RECORD_LEDGER_ADD:

@@ -48,6 +48,8 @@ struct record {
         uint32_t count;
         uint8_t is_paused;       /* For QUEUE_PAUSE, 1 to pause or 0 to resume. */
         uint8_t is_transferring; /* For TRANSFER, 1 to begin or 0 to abort. */
+        uint8_t trash_cause;     /* For QUEUE_DELETE, an enum trash_cause. */
+        struct slice exchange;   /* For BIN_CREATE, the stored name. */
         struct queue_fence fence;
         struct backup_status backup;
         struct record_access access;

@@ -54,6 +54,20 @@ record_is_access_id(struct slice id)
 }
 
 bool
+record_is_bin_source(struct slice name)
+{
+    return name.size > 0 && name.size <= STORED_NAME_BYTES &&
+           memchr(name.data, '\0', name.size) == NULL &&
+           virtual_host_split(name).host.size <= VIRTUAL_HOST_BYTES;
+}
+
+static bool
+is_bulk_removal(uint8_t removal)
+{
+    return removal < REMOVAL_REASONS || removal == REMOVED_PURGED;
+}
+
+bool
 record_envelope_is_valid(struct slice envelope, const struct message_fields *fields)
 {
     if (envelope.size == 0)
@@ -130,7 +144,8 @@ record_task_is_valid(const struct queue_task *task)
            task->match.text_size <= LIMIT_MATCH_BYTES &&
            task->match.attribute_size <= LIMIT_MATCH_BYTES &&
            memchr(task->target_name, '\0', sizeof task->target_name) != NULL &&
-           (!task_has_cursor(task->kind) || is_cursor(task->cursor));
+           (!task_has_cursor(task->kind) || is_cursor(task->cursor)) &&
+           (task->kind != TASK_RESTORE || task->restore.bin >= BIN_FIRST_NUMBER);
 }
 
 static bool
@@ -224,7 +239,7 @@ bulk_is_valid(enum record_type type, const struct record_bulk *bulk)
     return bulk->is_redrive == (type == RECORD_REDRIVE) &&
            (!bulk->is_redrive || is_number(bulk->order)) && is_time(bulk->before_ms) &&
            is_bulk_count(bulk->count) && bulk->reasons < 1u << DEAD_REASONS &&
-           bulk->key.size <= LIMIT_KEY_BYTES && bulk->removal < REMOVAL_REASONS &&
+           bulk->key.size <= LIMIT_KEY_BYTES && is_bulk_removal(bulk->removal) &&
            uuid_compare(&bulk->first, &bulk->last) <= 0;
 }
 
@@ -290,11 +305,16 @@ fields_are_valid(const struct record *record)
     case RECORD_NOOP:
     case RECORD_EPOCH:
     case RECORD_LOGGED_REPLIES:
-    case RECORD_QUEUE_DELETE:
+
     case RECORD_TOPIC_CREATE:
     case RECORD_QUEUE_DEDICATE:
     case RECORD_ACK:
         return true;
+    case RECORD_QUEUE_DELETE:
+        return record->trash_cause == TRASH_FINAL || record->trash_cause == TRASH_DELETED ||
+               record->trash_cause == TRASH_ENDED;
+    case RECORD_BIN_CREATE:
+        return record_is_bin_source(record->exchange);
     case RECORD_DELETE:
         return record->message.removal < OUTCOME_REMOVALS;
     case RECORD_DLQ_DELETE:
@@ -321,8 +341,8 @@ fields_are_valid(const struct record *record)
         return record_is_access_id(record->access.id) && is_time(record->access.used_ms);
     case RECORD_ACCESS_DELETE:
         return record_is_access_id(record->access.id);
-    case RECORD_QUEUE_CREATE: /* The queue id plus 1 must fit in state.next_queue. */
-        return record->queue < QUEUE_NUMBER_LIMIT && create_is_valid(&record->create);
+    case RECORD_QUEUE_CREATE:
+        return record->queue < BIN_FIRST_NUMBER && create_is_valid(&record->create);
     case RECORD_LOGIN_SET:
         return login_is_valid(&record->login);
     case RECORD_SCHEDULE_SET:
@@ -404,8 +424,7 @@ fields_are_valid(const struct record *record)
     case RECORD_PAGE_IN:
         return record_page_in_is_valid(record->queue, &record->page_in);
     case RECORD_SEGMENT_DROP:
-        return record->segments_removal < REMOVAL_REASONS &&
-               segment_ids_are_valid(record->segments);
+        return is_bulk_removal(record->segments_removal) && segment_ids_are_valid(record->segments);
     case RECORD_PRODUCER_SET:
         return record_producer_is_valid(&record->producer);
     case RECORD_PRODUCER_DELETE:

@@ -45,4 +45,7 @@ enum status record_check(const struct record *record, uint32_t format_version) M
  * call this before they start threads. Sanitizer builds always decode every record. */
 void record_decode_always(void);
 
+/* Returns true if a bin's source can have this stored name. */
+bool record_is_bin_source(struct slice name);
+
 #endif

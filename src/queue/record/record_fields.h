@@ -14,6 +14,7 @@
 #include "queue/tenant/login.h"
 #include "queue/tenant/quota_fields.h"
 #include "queue/topic/topic_fields.h"
+#include "queue/trash/trash_fields.h"
 
 enum record_type {
 #define RECORD(TYPE, number, since, name, SUBJECT) RECORD_##TYPE = (number),
@@ -306,6 +307,7 @@ enum task_kind {
     /* Fills a new queue or topic with data that a client sends (broker/operator/import.h). */
     TASK_IMPORT,
     TASK_PROMOTE, /* Ends the delays of waiting messages. */
+    TASK_RESTORE, /* Moves messages from the trash to the task's queue. */
     TASK_KINDS
 };
 
@@ -335,6 +337,14 @@ struct task_import {
     uint64_t skipped_from;
     uint64_t missed;
     bool is_move; /* True for a move from another cluster, and false for a restore. */
+};
+
+/* The bins that a restore empties, oldest first. Bins between the two numbers that have another
+ * source are skipped. */
+struct task_restore {
+    uint64_t bin; /* The number of the bin that the steps now take from. It may no longer exist. */
+    uint64_t last_bin;
+    uint64_t source_hash; /* The bin_source_hash() of the bins. */
 };
 
 /* The kinds of messages that a redrive or move can leave behind. */
@@ -426,8 +436,10 @@ struct queue_task {
     /* For TASK_MOVE, the target queue's number. If it is 0, each message moves back to
      * the queue that dead-lettered it. For TASK_REDRIVE, see task_returns_forwarded(). */
     uint64_t target;
-    /* The target's name for display, even after the queue is deleted. */
+    /* The target's name for display, even after the queue is deleted. A restore has the name of its
+     * bins' source here. */
     char target_name[LIMIT_QUEUE_NAME_BYTES + 1];
+    struct task_restore restore;
 };
 
 struct record_task_step {

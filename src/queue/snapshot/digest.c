@@ -25,6 +25,7 @@
 #include "queue/tenant/tenant.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
+#include "queue/trash/trash.h"
 
 uint64_t
 digest_mix_bytes(uint64_t h, struct slice s)
@@ -69,6 +70,8 @@ mix_login(uint64_t h, const struct login_secret *login)
 uint64_t
 digest_queue(const struct queue *q)
 {
+    if (q->bin != NULL)
+        return digest_bin(q);
     uint64_t h = DIGEST_SEED;
     h = digest_mix(h, (uint64_t)q->is_dedicated << 41 | (uint64_t)q->is_paused << 40 |
                           (uint64_t)q->number << 8 | (uint64_t)q->tier);
@@ -156,6 +159,7 @@ digest_frame(const struct state *s)
     h = digest_mix(h, s->epoch_floor_ms);
     h = digest_mix(h, (s->next_queue << 32 | s->next_queue >> 32) ^ s->queue_count);
     h = digest_mix(h, s->format_version);
+    h = digest_mix_added(h, SNAPSHOT_NEXT_BIN, s->trash.next_number - BIN_FIRST_NUMBER);
     if ((s->time_offset.ms | s->time_offset.stepped_ms | s->time_offset.stepped_to_ms) != 0)
         h = digest_mix(digest_mix(digest_mix(h, s->time_offset.ms), s->time_offset.stepped_ms),
                        s->time_offset.stepped_to_ms);
@@ -244,7 +248,7 @@ uint64_t
 state_digest(const struct state *s)
 {
     uint64_t sum = 0;
-    LIST_FOREACH (node, &s->queues)
-        sum += sum_objects(CONTAINER_OF(node, struct queue, in_state));
+    QUEUE_AND_BIN_FOREACH (q, s)
+        sum += sum_objects(q);
     return digest_join(digest_frame(s), sum);
 }

@@ -66,6 +66,9 @@ enum snapshot_frame {
     SNAPSHOT_BACKUP = 42,      /* Contains state.backup, unless that is 0. */
     SNAPSHOT_REVOKED = 43,     /* Contains the ring state.revoked, unless that is empty. */
     SNAPSHOT_POLICY = 44,
+    /* Contains the number of the next bin. It precedes the bins, and is omitted if there never was one. */
+    SNAPSHOT_NEXT_BIN = 45,
+    SNAPSHOT_BIN = 46,      /* A bin of the trash, in place of SNAPSHOT_QUEUE. */
     SNAPSHOT_EXTREMES = 50, /* The extremes of the preceding queue (queue/stats_extremes.h). */
 };
 

@@ -44,6 +44,7 @@
 #include "queue/topic/shared.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
+#include "queue/trash/trash.h"
 
 #include <string.h>
 
@@ -57,7 +58,8 @@ position_is_valid(const struct queue *q,
                   struct message_position *position)
 {
     position->state = (enum message_state)place;
-    if (position->order >= q->next_order)
+    if (position->order >= q->next_order ||
+        (q->bin != NULL && position->state != (q->bin->is_dead ? MESSAGE_DEAD : MESSAGE_WAITING)))
         return false;
     if (position->state == MESSAGE_LEASED)
         position->credential = credential_unpack(consumer);
@@ -220,8 +222,8 @@ load_header(struct snapshot_loader *l, struct slice unit)
     s->timestamp_ms = read_u64(&r);
     s->epoch_leader = read_u64(&r);
     s->epoch_floor_ms = read_u64(&r);
-    if (!reader_done(&r) || s->next_queue == 0 || s->timestamp_ms >= RECORD_TIME_LIMIT ||
-        s->epoch_floor_ms > s->timestamp_ms)
+    if (!reader_done(&r) || s->next_queue == 0 || s->next_queue > BIN_FIRST_NUMBER ||
+        s->timestamp_ms >= RECORD_TIME_LIMIT || s->epoch_floor_ms > s->timestamp_ms)
         return ST_CORRUPT;
     l->has_header = true;
     return ST_OK;
@@ -352,11 +354,20 @@ load_queue(struct snapshot_loader *l, struct reader *r)
     return ST_OK;
 }
 
-/* Reads a queue number. Returns that queue, or NULL if it has not been loaded. */
+static enum status
+load_bin(struct snapshot_loader *l, struct reader *r)
+{
+    finish_queue(l);
+    l->counts.queues++;
+    return snapshot_bin_get(l->state, r, &l->objects_digest);
+}
+
+/* Reads a queue number. Returns that queue, or NULL if it has not been loaded or is a bin. */
 static struct queue *
 read_queue(const struct snapshot_loader *l, struct reader *r)
 {
-    return state_queue(l->state, queue_number_read(r));
+    uint64_t number = queue_number_read(r);
+    return number < BIN_FIRST_NUMBER ? state_queue(l->state, number) : NULL;
 }
 
 static bool
@@ -467,7 +478,7 @@ load_delivery(struct snapshot_loader *l, struct reader *r)
         return ST_CORRUPT;
     uint64_t without = digest_message(m);
     snapshot_delivery_get(r, m);
-    if (m->delivery.lease > 0)
+    if (m->delivery.lease > 0 && m->queue->bin == NULL)
         handle_index_add(l->state, m);
     l->objects_digest += digest_message(m) - without;
     bool is_valid = reader_done(r) && message_was_delivered(m);
@@ -584,6 +595,10 @@ load_frame(struct snapshot_loader *l, struct slice unit)
     switch ((enum snapshot_frame)type) {
     case SNAPSHOT_QUEUE:
         return load_queue(l, &r);
+    case SNAPSHOT_BIN:
+        return load_bin(l, &r);
+    case SNAPSHOT_NEXT_BIN:
+        return snapshot_next_bin_get(s, &r);
     case SNAPSHOT_SESSION:
         return load_session(l, &r);
     case SNAPSHOT_OUTCOMES:

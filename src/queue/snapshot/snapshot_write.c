@@ -40,6 +40,7 @@
 #include "queue/topic/shared.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
+#include "queue/trash/trash.h"
 #include "queue/undo.h"
 
 #include <assert.h>
@@ -76,8 +77,9 @@ struct snapshot {
     uint64_t last_event;  /* The number of the last event that a step has visited. */
     uint64_t max_event;   /* The events with higher numbers are newer than the snapshot. */
     uint64_t end_queue;   /* The queues from this number on are newer than the snapshot. */
+    uint64_t end_bin;     /* The same for the bins. */
     uint64_t next_queue;  /* The queues with lower numbers are marked. */
-    uint64_t queue_count; /* The number of queues when the snapshot began. */
+    uint64_t queue_count; /* The number of queues and bins when the snapshot began. */
     struct bytes pending; /* A stack of pointers to the pending queues. */
     struct queue *queue;  /* The pending queue that the cursor has taken from the stack, or NULL. */
     enum walk at;         /* The kind of object that the cursor is visiting. */
@@ -281,7 +283,6 @@ write_queue(struct snapshot *snapshot, const struct queue *q)
         bytes_put_u8(b, q->is_paused);
     bytes_put_text(b, q->tenant->id);
     write_frame(snapshot, SNAPSHOT_QUEUE, slice_of(NULL, 0));
-    snapshot->counts.queues++;
     if (q->topic != NULL)
         write_topic(snapshot, q->topic);
     if (q->is_dedicated)
@@ -346,6 +347,10 @@ write_header(struct snapshot *snapshot, const struct state *s)
         bytes_put_slice(b, slice_of(s->revoked.data, s->revoked.size));
         write_frame(snapshot, SNAPSHOT_REVOKED, slice_of(NULL, 0));
     }
+    if (s->trash.next_number != BIN_FIRST_NUMBER) {
+        queue_number_put(b, s->trash.next_number);
+        write_frame(snapshot, SNAPSHOT_NEXT_BIN, slice_of(NULL, 0));
+    }
     if (s->next_key != KEY_FIRST) {
         bytes_put_u32(b, s->next_key);
         write_frame(snapshot, SNAPSHOT_NEXT_KEY, slice_of(NULL, 0));
@@ -391,7 +396,8 @@ snapshot_begin(struct state *s)
     snapshot->frame_digest = digest_frame(s);
     snapshot->max_event = newest == NULL ? 0 : newest->number;
     snapshot->end_queue = s->next_queue;
-    snapshot->queue_count = s->queue_count;
+    snapshot->end_bin = s->trash.next_number;
+    snapshot->queue_count = s->queue_count + s->trash.bins.count;
     snapshot->has_uncommitted = s->undo_log != NULL && !undo_log_is_empty(s->undo_log);
     list_init(&snapshot->ready);
     s->snapshot = snapshot;
@@ -417,7 +423,13 @@ snapshot_touch_queue(struct snapshot *snapshot, struct queue *q)
 {
     if (!mark(snapshot, &q->snapshot_generation))
         return;
-    write_queue(snapshot, q);
+    if (q->bin == NULL) {
+        write_queue(snapshot, q);
+    } else {
+        snapshot_bin_put(&snapshot->scratch, q);
+        write_frame(snapshot, SNAPSHOT_BIN, slice_of(NULL, 0));
+    }
+    snapshot->counts.queues++;
     outcomes_snapshot_begin(q);
     snapshot->objects_digest += digest_queue(q);
     q->pins++;
@@ -698,12 +710,14 @@ step_queue(struct snapshot *snapshot)
     release_queue(snapshot);
 }
 
-/* Visits the own fields of the next queue. Returns false if there is none. */
+/* Visits the own fields of the next queue or bin. Returns false if there is none. */
 static bool
 visit_queue(struct snapshot *snapshot)
 {
     struct queue *q = state_queue_resume(snapshot->state, snapshot->next_queue);
     if (q == NULL || q->number >= snapshot->end_queue)
+        q = trash_bin_from(snapshot->state, snapshot->next_queue);
+    if (q == NULL || q->number >= snapshot->end_bin)
         return false;
     snapshot->next_queue = q->number + 1;
     snapshot_touch_queue(snapshot, q);

@@ -12,6 +12,7 @@
 #include "queue/tenant/tenant.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
+#include "queue/trash/trash.h"
 
 #include <string.h>
 
@@ -220,12 +221,12 @@ recount_messages(struct accounts *all, const struct tree *ids)
 {
     for (struct tree_node *n = tree_first(ids); n != NULL; n = tree_next(n)) {
         const struct message *m = CONTAINER_OF(n, struct message, in_ids);
-        account_add(all, m->fields.account, ACCOUNT_MESSAGES,
-                    message_cost_bytes(m) - message_shared_bytes(m));
-        account_add(all, m->fields.account, ACCOUNT_HEADROOM, message_headroom_bytes(m));
-        account_add(all, m->fields.account, ACCOUNT_COPIES, message_shared_bytes(m));
+        uint64_t id = message_account(m->queue, m);
+        account_add(all, id, ACCOUNT_MESSAGES, message_cost_bytes(m) - message_shared_bytes(m));
+        account_add(all, id, ACCOUNT_HEADROOM, message_headroom_bytes(m));
+        account_add(all, id, ACCOUNT_COPIES, message_shared_bytes(m));
         if (m->state == MESSAGE_UNACKED || m->state == MESSAGE_LEASED)
-            account_add(all, m->fields.account, ACCOUNT_IN_FLIGHT, m->body->size);
+            account_add(all, id, ACCOUNT_IN_FLIGHT, m->body->size);
     }
 }
 
@@ -244,7 +245,7 @@ recount_queue(struct accounts *all, const struct queue *q)
 {
     recount_messages(all, &q->messages);
     recount_messages(all, &q->dead);
-    account_add(all, q->tenant->account, ACCOUNT_QUEUES, QUEUE_COST_BYTES);
+    account_add(all, q->tenant->account, ACCOUNT_QUEUES, q->bin == NULL ? QUEUE_COST_BYTES : 0);
     for (const struct backlog_segment *g = backlog_file_after(q, 0); g != NULL;
          g = backlog_file_after(q, g->id))
         account_add(all, q->tenant->account, ACCOUNT_SEGMENTS, backlog_cost_bytes(g));
@@ -295,8 +296,7 @@ accounts_find_fault(const struct state *s)
     accounts_init(&difference);
     for (const struct job_index *x = s->dropped_jobs; x != NULL; x = x->next_dropped)
         recount_jobs(&difference, x);
-    LIST_FOREACH (node, &s->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+    QUEUE_AND_BIN_FOREACH (q, s) {
         recount_queue(&difference, q);
         archive_bytes -= q->topic == NULL ? 0 : topic_archive_bytes(q->topic);
     }

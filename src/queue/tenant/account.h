@@ -12,7 +12,7 @@
  * they count overheads that no quota includes, and some objects that only the leader has.
  *
  * A deleted queue counts until it is freed, which is when its deletion has committed and no
- * snapshot in progress needs it. Account 0 belongs to no tenant.
+ * snapshot in progress needs it. Account 0 has the trash, and no quota applies to it.
  *
  * Core thread only. */
 #ifndef HF_QUEUE_ACCOUNT_H

@@ -148,12 +148,15 @@ tenants_init(struct state *s)
     list_init(&s->unlogged_tenants);
     list_init(&s->connected_tenants);
     s->anonymous = tenant_acquire(s, slice_from_text(TENANT_ANONYMOUS_ID));
+    s->trash.tenant = tenant_new(s, slice_from_text(""));
+    s->trash.tenant->queue = BIN_FIRST_NUMBER;
 }
 
 void
 tenants_fini(struct state *s)
 {
     tenant_put(s, s->anonymous);
+    tenant_put(s, s->trash.tenant);
     assert(list_is_empty(&s->tenants) && "a tenant is still referenced");
     map_fini(&s->tenants_by_id);
 }

@@ -6,6 +6,7 @@
  *   exist, so a key that is created again with the same id inherits their usage.
  * - All anonymous AMQP clients, and the queues that they have created.
  * - One queue without an owner, and the clients that use its passwords.
+ * - The bins of the trash, which use account 0.
  *
  * Only the owner ids of queues and the quotas of keys are replicated. Every node derives its
  * tenants from them. Core thread only. */

@@ -19,6 +19,7 @@ struct shared_body {
     /* The number of messages that use the blob, including messages that only the undo
      * log retains. */
     uint32_t message_count;
+    uint32_t binned_count; /* How many of them are in the trash. */
     /* The generation number of the last snapshot that wrote the blob. */
     uint32_t snapshot_generation;
     /* Identifies the one copy of the topic message whose frame contains the blob in the last
@@ -67,25 +68,48 @@ message_blob_new(const struct record_publish *p, bool may_fail)
     return blob;
 }
 
+/* Adds the blob of the topic message m to the counters if sign is 1, and subtracts it if sign is
+ * UINT64_MAX. Its publisher is charged until all copies are in the trash. */
+static inline void
+share_charge(struct state *s, const struct message *m, uint64_t sign)
+{
+    const struct shared_body *share = share_of(m);
+    s->shared_bytes += sign * m->body->size;
+    account_add(&s->accounts, share->binned_count == share->message_count ? 0 : m->fields.account,
+                ACCOUNT_SHARED, sign * m->body->size);
+}
+
+/* Adds to the counts of the shared blob of m, if it has one. UINT32_MAX subtracts 1. */
+static inline void
+share_count(struct state *s, const struct message *m, uint32_t messages, uint32_t binned)
+{
+    struct shared_body *share = share_of(m);
+    if (share == NULL)
+        return;
+    bool keeps_account = share->message_count > share->binned_count &&
+                         share->message_count + messages > share->binned_count + binned;
+    if (!keeps_account && share->message_count > 0)
+        share_charge(s, m, UINT64_MAX);
+    share->message_count += messages;
+    share->binned_count += binned;
+    if (!keeps_account && share->message_count > 0)
+        share_charge(s, m, 1);
+}
+
 /* Attaches a blob to m and takes ownership of the reference. m->fields must already be
  * set. */
 static inline void
 message_hold_blob(struct state *s, struct message *m, struct blob *blob)
 {
     m->body = blob;
-    if (m->fields.envelope_size > 0 && share_of(m)->message_count++ == 0) {
-        s->shared_bytes += blob->size;
-        account_add(&s->accounts, m->fields.account, ACCOUNT_SHARED, blob->size);
-    }
+    share_count(s, m, 1, 0);
 }
 
 static inline void
 message_drop_blob(struct state *s, struct message *m)
 {
-    if (m->fields.envelope_size > 0 && m->body != NULL && --share_of(m)->message_count == 0) {
-        s->shared_bytes -= m->body->size;
-        account_add(&s->accounts, m->fields.account, ACCOUNT_SHARED, -(uint64_t)m->body->size);
-    }
+    if (m->body != NULL)
+        share_count(s, m, UINT32_MAX, 0);
     blob_put(m->body);
     m->body = NULL;
 }

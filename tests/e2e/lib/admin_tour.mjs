@@ -49,6 +49,10 @@ export const ADMIN_TOUR = {
     await api.ok("task/show", { id: run });
     for (const name of ["task/list", "queue/list", "login/list", "overview/show"]) await api.ok(name);
     await api.ok("msg/purge", { queue, all: true });
+    const [{ bin }] = (await api.ok("trash/list", { queue })).bins;
+    await api.ok("trash/restore", { bin, "dry-run": true });
+    await api.ok("trash/restore", { bin, to: "other", count: 1 });
+    await api.ok("trash/delete", { queue, all: true, "dry-run": true });
     await api.ok("login/rotate", { queue: "other", role: "admin", keep: 10 });
     await api.ok("queue/show", { name: "other" });
     await api.ok("queue/delete", { name: "other" });

@@ -63,7 +63,7 @@ fit_create(const struct state *s, struct record *record)
 {
     if (record->queue < NUMBER_KEPT || record->queue < s->next_queue)
         record->queue = s->next_queue;
-    return record->queue < QUEUE_NUMBER_LIMIT && s->queue_count < LIMIT_QUEUES &&
+    return record->queue < BIN_FIRST_NUMBER && s->queue_count < LIMIT_QUEUES &&
            state_queue_by_name(s, record->create.name) == NULL;
 }
 
@@ -472,6 +472,7 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_ACCESS_DELETE:
     case RECORD_ACCESS_USED:
     case RECORD_POLICY_SET:
+    case RECORD_BIN_CREATE:
     case RECORD_QUEUE_CREATE:
     case RECORD_LOGIN_SET:
     case RECORD_SETTINGS_SET:
@@ -497,7 +498,7 @@ fit_record(struct fit *fit, struct record *record)
     if (record->type == RECORD_NOOP || record->type == RECORD_EPOCH ||
         record->type == RECORD_TIME_OFFSET || record->type == RECORD_BACKUP_STATUS ||
         record->type == RECORD_ACCESS_USED || record->type == RECORD_TRANSFER ||
-        record->type == RECORD_POLICY_SET)
+        record->type == RECORD_POLICY_SET || record->type == RECORD_BIN_CREATE)
         return true;
     if (record->type == RECORD_FORMAT_VERSION) {
         record->format_version = FORMAT_VERSION_CURRENT;

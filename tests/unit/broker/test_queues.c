@@ -84,7 +84,7 @@ END_TEST
 
 START_TEST(creation_is_rejected_when_the_queue_ids_are_exhausted)
 {
-    w.state->next_queue = w.other->next_queue = QUEUE_NUMBER_LIMIT - 1;
+    w.state->next_queue = w.other->next_queue = BIN_FIRST_NUMBER - 1;
     ck_assert_uint_eq(code_of(queue_request(API_QUEUE_CREATE, "last")), 0);
     ck_assert_uint_eq(code_of(queue_request(API_QUEUE_CREATE, "extra")), FAILURE_QUEUES);
 }

@@ -396,6 +396,8 @@ rig_sample(enum record_type type)
             POLICY_OF_USER,          APPLY_TO_QUEUES,       -3,
             slice_from_text("shop"), slice_from_text("p"),  slice_from_text("^a"),
             slice_from_text(""),     slice_from_text("{}"), 0};
+    } else if (type == RECORD_BIN_CREATE) {
+        record.exchange = slice_from_text("topics/jobs");
     } else if (type == RECORD_TIME_OFFSET) {
         record.time_offset.ms = 40000;
     } else if (type == RECORD_FORMAT_VERSION) {

@@ -278,12 +278,11 @@ START_TEST(values_out_of_range_are_refused)
 }
 END_TEST
 
-/* A queue cannot have the id QUEUE_NUMBER_LIMIT, because the state's counter for the next queue
- * id would overflow. */
+/* The numbers from BIN_FIRST_NUMBER on belong to the trash. */
 START_TEST(the_highest_queue_id_is_rejected_for_a_new_queue)
 {
     struct record record = rig_sample(RECORD_QUEUE_CREATE);
-    record.queue = QUEUE_NUMBER_LIMIT - 1;
+    record.queue = BIN_FIRST_NUMBER - 1;
     ck_assert_int_eq(record_check(&record, FORMAT_VERSION_CURRENT), ST_OK);
     record.queue++;
     ck_assert_int_eq(record_check(&record, FORMAT_VERSION_CURRENT), ST_CORRUPT);

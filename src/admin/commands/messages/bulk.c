@@ -11,6 +11,8 @@
 #include "admin/authz.h"
 #include "admin/commands/as_of.h"
 #include "admin/commands/messages/forwarded.h"
+#include "admin/commands/trash/outlook.h"
+#include "admin/commands/trash/selection.h"
 #include "base/json/json.h"
 #include "base/mem.h"
 #include "base/text/plural.h"
@@ -20,6 +22,7 @@
 #include "broker/delivery/trim.h"
 #include "broker/operator/dead_letter_notes.h"
 #include "broker/operator/operate.h"
+#include "protocol/content/description.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 
@@ -28,6 +31,8 @@
 #include <string.h>
 
 struct bulk_context {
+    struct bin_search in_trash; /* A final purge continues in the queue's bins. */
+    struct removal removal;
     struct bulk bulk;
     struct bulk_result result; /* The result of the last step. */
     uint64_t done;
@@ -86,6 +91,7 @@ enum term {
     TERM_KEY,
     TERM_MATCH,
     TERM_ATTRIBUTE,
+    TERM_ROUTING_KEY,
     TERM_STATE,
     TERM_ORIGIN,
     TERM_REASON,
@@ -101,6 +107,8 @@ static const struct {
     [TERM_KEY] = {"key=", NULL, LIMIT_KEY_BYTES},
     [TERM_MATCH] = {"match=", "it cannot be combined with --match", LIMIT_MATCH_BYTES},
     [TERM_ATTRIBUTE] = {"attribute=", "use NAME=VALUE", LIMIT_MATCH_BYTES},
+    [TERM_ROUTING_KEY] = {ROUTING_KEY_NAME "=", "it cannot be combined with attribute=",
+                          LIMIT_MATCH_BYTES - sizeof ROUTING_KEY_NAME},
     [TERM_STATE] = {"state=", "use state=delayed|retrying", 0},
     [TERM_ORIGIN] = {"origin=", NULL, 0},
     [TERM_REASON] = {"reason=",
@@ -137,6 +145,9 @@ read_term(struct bulk *bulk, enum term term, const char *value, uint64_t now_ms)
     case TERM_ATTRIBUTE:
         return strchr(value + 1, '=') != NULL &&
                read_condition(bulk->match.attribute, &bulk->match.attribute_size, value);
+    case TERM_ROUTING_KEY: /* The whole pair is the condition. */
+        return read_condition(bulk->match.attribute, &bulk->match.attribute_size,
+                              value - sizeof ROUTING_KEY_NAME);
     case TERM_STATE:
         bulk->scope = strcmp(value, "delayed") == 0 ? PROMOTE_DELAYED : PROMOTE_RETRYING;
         return bulk->scope == PROMOTE_DELAYED || strcmp(value, "retrying") == 0;
@@ -257,6 +268,11 @@ reply(struct command *command, const struct bulk_context *context)
     bytes_printf(&command->text, "%s%s: %llu message%s in queue %s",
                  context->is_dry ? "would be " : "", verb, (unsigned long long)context->done,
                  context->done == 1 ? "" : "s", context->queue);
+    if (context->in_trash.count > 0) {
+        json_put_u64(&w, "in_trash", context->in_trash.count);
+        bytes_printf(&command->text, ", and %llu in its trash",
+                     (unsigned long long)context->in_trash.count);
+    }
     if (context->skipped > 0) {
         json_put_u64(&w, "skipped", context->skipped);
         bytes_printf(&command->text, ", and %llu not yet read from a topic's archive",
@@ -281,6 +297,9 @@ reply(struct command *command, const struct bulk_context *context)
                                  context->done + context->taken == 0);
     else if (q != NULL && context->bulk.states == BULK_STATE_DEAD)
         dead_letters_report_left(s, q, &w, "; ", &command->text);
+    if (!is_redrive && !context->bulk.is_promotion)
+        command_put_outlook(command, &w, &context->removal,
+                            context->done + context->in_trash.count);
     if (context->is_dry && context->may_expire)
         command_warn_of_expiry(command, &w);
     json_object_end(&w);
@@ -311,6 +330,12 @@ reply_dry_move(struct command *command, const struct bulk_context *context)
     command_done(command);
 }
 
+static void
+reply_cb(struct command *command)
+{
+    reply(command, command->context);
+}
+
 static void step(struct command *command);
 
 /* Called when a step has been committed. Replies or starts the next step. */
@@ -333,6 +358,8 @@ step_done_cb(struct command *command)
             context->as_of.last = scan_copy_bound(&result->last_match, true);
         if (context->bulk.move_to != 0)
             reply_dry_move(command, context);
+        else if (context->in_trash.done_cb != NULL)
+            command_search_bins(command);
         else
             reply(command, context);
         return;
@@ -442,7 +469,12 @@ command_bulk(struct command *command, bool is_redrive, uint8_t states)
         q == NULL ? NULL : context_new(command, q, (struct bulk){.states = states});
     if (context == NULL || !command_begin_op(command))
         return;
+    bool is_final = bulk_is_final(&context->bulk);
     context->bulk.is_redrive = is_redrive;
+    context->removal = command_plan_removal(command, q, is_final ? TRASH_FINAL : TRASH_PURGED);
+    if (is_final && !is_redrive && context->is_all)
+        context->in_trash = (struct bin_search){bins_of_purge(command_state(command), q, states),
+                                                context->bulk, .done_cb = reply_cb};
     step(command);
 }
 

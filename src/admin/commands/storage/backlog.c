@@ -24,8 +24,7 @@
 static const struct backlog_segment *
 find_segment(const struct state *s, struct segment_name name)
 {
-    const struct queue *q = state_queue(s, name.queue);
-    return q == NULL ? NULL : backlog_find(q, name.id);
+    return backlog_find_file(s, name.queue, name.id);
 }
 
 /* Returns true if the store lists the segment as lost, which means that it has asked every
@@ -73,18 +72,23 @@ put_queues(struct command *command, struct json_writer *w, const struct state *s
         put_queue(&command->text, w, ranking.top[i].item);
     json_array_end(w);
     json_put_u64(w, "queue_count", ranking.offered);
-    json_put_u64(w, "disk_bytes", s->backlog_bytes);
-    json_put_u64(w, "segments", s->backlog_segments);
+    json_put_u64(w, "disk_bytes", s->backlog_bytes - s->trash.file_bytes);
+    json_put_u64(w, "segments", backlog_live_segments(s));
+    json_put_u64(w, "trash_bytes", s->trash.file_bytes);
     json_put_u64(w, "resident_bytes", resident_bytes);
     json_put_u64(w, "budget_bytes", budget_bytes);
     json_put_u64(w, "statistics_bytes", s->stats_bytes);
+    if (s->trash.segments > 0)
+        bytes_printf(&command->text, "trash: %" PRIu64 " bytes in %" PRIu64 " segment%s\n",
+                     s->trash.file_bytes, s->trash.segments, plural(s->trash.segments));
     if (s->stats_segments > 0)
         bytes_printf(&command->text, "statistics: %" PRIu64 " bytes in %" PRIu64 " segment%s\n",
                      s->stats_bytes, s->stats_segments, plural(s->stats_segments));
     bytes_printf(&command->text,
                  "total: %" PRIu64 " bytes on disk in %" PRIu64 " queue%s, %" PRIu64
                  " bytes resident, ",
-                 s->backlog_bytes, ranking.offered, plural(ranking.offered), resident_bytes);
+                 s->backlog_bytes - s->trash.file_bytes, ranking.offered, plural(ranking.offered),
+                 resident_bytes);
     if (budget_bytes == 0)
         bytes_put_text(&command->text, "paging is off (resident-bytes = 0)\n");
     else
@@ -103,7 +107,7 @@ put_unreadable(struct command *command,
     char file[SEGMENT_FILE_BYTES];
     if (g == NULL)
         return false;
-    const char *queue = state_queue(s, name.queue)->name;
+    const char *queue = state_queue(s, g->queue)->name;
     segment_name_format(name, file);
     json_object_begin(w, NULL);
     json_put_string(w, "queue", queue);
@@ -205,10 +209,10 @@ handle_backlog_drop(struct command *command)
         return;
     }
     const struct backlog_segment *g = find_segment(replica_state(n->replica), name);
-    if (g == NULL) {
+    if (g == NULL || g->queue >= BIN_FIRST_NUMBER) { /* The leader drops a bin's lost segments. */
         command_fail(command, EXIT_NOT_FOUND, "no queue has a segment %s", command->args[0]);
     } else if (command->options.is_dry_run) {
-        describe_drop(command, state_queue(replica_state(n->replica), name.queue), 0,
+        describe_drop(command, state_queue(replica_state(n->replica), g->queue), 0,
                       backlog_message_count(g));
         if (backlog_is_stats(g))
             bytes_put_text(&command->text, "\nall statistics in the segment would be "
@@ -219,7 +223,7 @@ handle_backlog_drop(struct command *command)
                        "another 'backlog drop' is running: try again when it has ended");
     } else {
         n->backlog_drop = command;
-        broker_recovery_start(replica_broker(n->replica), name.queue, name.id);
+        broker_recovery_start(replica_broker(n->replica), g->queue, name.id);
     }
 }
 

@@ -127,6 +127,21 @@ word_expired(struct wording *w, uint64_t count)
 }
 
 static void
+word_ended(struct wording *w, uint64_t count)
+{
+    uint64_t others = reply_u64(&w->details, "others");
+    bytes_printf(&w->what, "ended with %" PRIu64 " message%s", count, plural(count));
+    bytes_put_text(&w->text, "The queue was deleted automatically, and its messages are in the "
+                             "trash.");
+    if (others > 0)
+        bytes_printf(&w->text, " So are those of %" PRIu64 " other bin%s.", others, plural(others));
+    bytes_put_u8(&w->text, '\n');
+    advise(w, "If you need them, declare the queue again without an expiry or auto-delete, and run "
+              "'holdfastctl trash restore NAME --all'.");
+    w->name = slice_of(NULL, 0); /* The console has no page for it. */
+}
+
+static void
 word_missed(struct wording *w, uint64_t count)
 {
     bytes_printf(&w->what, "%" PRIu64 " message%s missed", count, plural(count));
@@ -259,15 +274,11 @@ word_event(struct wording *w, const struct notice *n)
         const char *action;
         void (*word_cb)(struct wording *w, uint64_t count);
     } actions[] = {
-        {"dlq.grown", word_dead_letters},
-        {"msg.expired", word_expired},
-        {"subscription.missed", word_missed},
-        {"archive.trimmed", word_trimmed},
-        {"task.end", word_task},
-        {"cluster.leader", word_leader},
-        {"notify.gap", word_gap},
-        {"notify.restored", word_restored},
-        {"notify.refused", word_refused},
+        {"dlq.grown", word_dead_letters},   {"msg.expired", word_expired},
+        {"queue.ended", word_ended},        {"subscription.missed", word_missed},
+        {"archive.trimmed", word_trimmed},  {"task.end", word_task},
+        {"cluster.leader", word_leader},    {"notify.gap", word_gap},
+        {"notify.restored", word_restored}, {"notify.refused", word_refused},
         {"notify.test", word_test},
     };
     if (json_find(&w->fields, "details") != NULL)
@@ -425,11 +436,11 @@ importance_of(const struct notice *n)
         const char *kind;
         enum importance importance;
     } kinds[] = {
-        {"messages-dropped", ABOUT_LOSS},    {"msg.expired", ABOUT_LOSS},
-        {"subscription.missed", ABOUT_LOSS}, {"notify.restored", ABOUT_LOSS},
-        {"no-consumer", ABOUT_NO_CONSUMER},  {"dlq.grown", ABOUT_FAILURE},
-        {"archive.trimmed", ABOUT_WARNING},  {"cluster.leader", ABOUT_WARNING},
-        {"notify.gap", ABOUT_WARNING},
+        {"messages-dropped", ABOUT_LOSS},  {"msg.expired", ABOUT_LOSS},
+        {"queue.ended", ABOUT_LOSS},       {"subscription.missed", ABOUT_LOSS},
+        {"notify.restored", ABOUT_LOSS},   {"no-consumer", ABOUT_NO_CONSUMER},
+        {"dlq.grown", ABOUT_FAILURE},      {"archive.trimmed", ABOUT_WARNING},
+        {"cluster.leader", ABOUT_WARNING}, {"notify.gap", ABOUT_WARNING},
     };
     if (n->has_ended)
         return n->rank == RANK_OUTAGE ? ABOUT_OUTAGE_END

@@ -1,0 +1,33 @@
+/* Tells the caller of a purge or deletion what can be restored. Only for use in src/admin/commands. */
+#ifndef HF_ADMIN_COMMANDS_TRASH_OUTLOOK_H
+#define HF_ADMIN_COMMANDS_TRASH_OUTLOOK_H
+
+#include "admin/socket.h"
+#include "queue/state.h"
+
+/* A purge or deletion, which may have freed its queue. */
+struct removal {
+    uint64_t sources[2];    /* The numbers of the queue and of the queue with its dead letters. */
+    enum trash_cause cause; /* TRASH_FINAL if no message enters the trash. */
+    uint64_t started_ms;
+    bool has_volatile;     /* True if the queue has messages of durability 0. */
+    uint64_t excess_bytes; /* An estimate of what would not fit into the trash. */
+};
+
+/* Describes a removal of all messages of q that begins now. The cause is TRASH_PURGED, TRASH_DELETED
+ * or TRASH_FINAL. */
+struct removal
+command_plan_removal(const struct command *command, const struct queue *q, enum trash_cause cause);
+
+/* Adds to the reply of a dry run whether the messages could be restored, or to the reply of the
+ * finished removal which bins have them. `count` is the number of the messages. */
+void command_put_outlook(struct command *command,
+                         struct json_writer *w,
+                         const struct removal *removal,
+                         uint64_t count);
+
+/* Writes the member trash_note and returns its text if the cluster's format version has no trash.
+ * Otherwise returns an empty text. The text is static. */
+const char *command_put_missing_trash(const struct command *command, struct json_writer *w);
+
+#endif

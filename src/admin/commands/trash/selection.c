@@ -1,0 +1,147 @@
+/* The trash has few bins, so each lookup visits them in order. */
+#include "admin/commands/trash/selection.h"
+
+#include "admin/args.h"
+#include "admin/authz.h"
+#include "admin/commands/task.h"
+#include "broker/core/dead_letters.h"
+#include "broker/core/internal.h"
+#include "queue/message/bulk.h"
+#include "queue/trash/trash.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* Stores the names under which a queue or an exchange with this typed name is a source. The source
+ * may no longer exist, so no lookup can turn a declared name into the stored one. */
+static void
+name_sources(struct slice host, struct slice typed, struct bin_selection *s)
+{
+    struct hosted_name parts = virtual_host_split(typed);
+    if (host.size > 0 && !slice_equal(parts.host, host))
+        parts = (struct hosted_name){host, name_plain(typed)};
+    parts.name.size = min_u64(parts.name.size, ORIGINAL_NAME_BYTES);
+    for (unsigned i = 0; i < 2; i++) {
+        bool is_topic = i == 1 || name_is_topic(typed);
+        if (!virtual_host_allows_name(
+                virtual_host_join(parts.host, parts.name, is_topic, s->sources[i])))
+            (void)virtual_host_store_name(parts.host, parts.name, is_topic, s->sources[i]);
+    }
+}
+
+bool
+command_select_bins(struct command *command,
+                    uint8_t permissions,
+                    struct bin_selection *ret_selection)
+{
+    const struct options *o = &command->options;
+    char any_bin[STORED_NAME_BYTES + 1];
+    *ret_selection = (struct bin_selection){.last = UINT64_MAX, .permissions = permissions};
+    if (o->queue != NULL)
+        name_sources(command_host(command), slice_from_text(o->queue), ret_selection);
+    (void)virtual_host_join(o->queue != NULL ? virtual_host_of(ret_selection->sources[0])
+                                             : command_host(command),
+                            slice_from_text(BIN_PREFIX), false, any_bin);
+    const char *scope = o->bin != NULL                         ? o->bin
+                        : o->queue != NULL || o->vhost != NULL ? any_bin
+                                                               : ALL_NAMES;
+    /* A list omits what the caller may not see, but an erasure must not skip anything silently. */
+    if (permissions != ACCESS_TO_SEE && !caller_require(command, permissions, scope))
+        return false;
+    if (o->bin == NULL)
+        return true;
+    const struct queue *bin = trash_bin_by_name(command_state(command), slice_from_text(o->bin));
+    ret_selection->first = ret_selection->last = bin == NULL ? 0 : bin->number;
+    if (selected_bin_from(command, ret_selection, 0) != NULL)
+        return true;
+    command_fail(command, EXIT_NOT_FOUND, "there is no bin '%s'%s%s: see 'trash list'", o->bin,
+                 o->queue != NULL ? " of " : "", o->queue != NULL ? o->queue : "");
+    return false;
+}
+
+/* A reused name grants nothing, so the bins of an earlier queue need a permission of their own. */
+struct bin_selection
+bins_of_purge(const struct state *s, const struct queue *q, uint8_t states)
+{
+    const struct queue *dlq = dead_letters_queue(s, q);
+    struct bin_selection selection = {.last = UINT64_MAX,
+                                      .permissions = ACCESS_MANAGE,
+                                      .own = {q->number, (dlq != NULL ? dlq : q)->number},
+                                      .states = states};
+    (void)snprintf(selection.sources[0], sizeof selection.sources[0], "%s", q->name);
+    (void)snprintf(selection.sources[1], sizeof selection.sources[1], "%s",
+                   dlq != NULL ? dlq->name : "");
+    return selection;
+}
+
+static bool
+is_selected(const struct command *command, const struct bin_selection *s, const struct queue *q)
+{
+    const struct bin *bin = q->bin;
+    bool is_second = strcmp(bin->source_name, s->sources[1]) == 0;
+    bool is_own = bin->source != 0 && (bin->source == s->own[0] || bin->source == s->own[1]);
+    if (s->sources[0][0] != '\0' && !is_second && strcmp(bin->source_name, s->sources[0]) != 0)
+        return false;
+    if (s->states != 0 && (s->states == BULK_STATE_DEAD) != (bin->is_dead || is_second))
+        return false;
+    return q->counts.messages > 0 &&
+           (command->options.vhost == NULL ||
+            slice_equal(virtual_host_of(q->name), command_host(command))) &&
+           (is_own || caller_has(command, s->permissions, q->name));
+}
+
+const struct queue *
+selected_bin_from(const struct command *command, const struct bin_selection *s, uint64_t number)
+{
+    for (const struct queue *bin =
+             trash_bin_from(command_state(command), max_u64(number, s->first));
+         bin != NULL && bin->number <= s->last; bin = trash_bin_after(bin))
+        if (is_selected(command, s, bin))
+            return bin;
+    return NULL;
+}
+
+/* Called when a step has been committed. */
+static void
+step_done_cb(struct command *command)
+{
+    struct bin_search *search = command->context;
+    const struct bulk_result *result = &search->result;
+    search->count += result->count;
+    search->taken += result->taken;
+    search->may_expire |= result->may_expire;
+    search->bulk.after = result->seen;
+    search->bulk.last = result->last;
+    search->bulk.has_after = search->bulk.has_last = result->has_more;
+    search->bins.first += !result->has_more;
+    command_search_bins(command);
+}
+
+void
+command_search_bins(struct command *command)
+{
+    struct bin_search *search = command->context;
+    const struct options *o = &command->options;
+    const struct queue *bin = selected_bin_from(command, &search->bins, 0);
+    if (bin == NULL || (o->count != 0 && search->count == o->count)) {
+        command->then_cb = NULL;
+        search->done_cb(command);
+        return;
+    }
+    if (bin->number != search->bins.first)
+        search->bulk.has_after = search->bulk.has_last = false;
+    search->bins.first = bin->number;
+    search->bulk.states = bin->bin->is_dead ? BULK_STATE_DEAD : BULK_STATE_WAITING;
+    search->bulk.max = o->count == 0 ? 0 : (uint32_t)(o->count - search->count);
+    enum status st = bulk_execute(command_broker(command), leader_queue_use(bin), &search->bulk,
+                                  o->is_dry_run, &search->result);
+    if (!command_has_scanned(command, st, command_search_bins))
+        return;
+    if (st != ST_OK) {
+        command_fail_status(command, st, "the bin no longer exists");
+        return;
+    }
+    command->then_cb = step_done_cb;
+    command->deadline_ms = node_now_ms() + CONTROL_DEADLINE_MS;
+    command_wait_batch(command, search->result.batch);
+}

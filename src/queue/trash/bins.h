@@ -1,0 +1,19 @@
+/* Finds the bin for a removal. Internal to src/queue/trash. */
+#ifndef HF_QUEUE_BINS_H
+#define HF_QUEUE_BINS_H
+
+#include "queue/state.h"
+
+/* What the messages of one bin have in common. See struct bin. */
+struct bin_key {
+    uint64_t source;
+    struct slice source_name; /* A lookup reads it only if `source` is 0. */
+    enum trash_cause cause;
+    bool is_dead;
+};
+
+/* Returns the bin that receives the messages with this key at now_ms, or NULL if they need a new
+ * one. */
+struct queue *bins_find_open(const struct state *s, const struct bin_key *key, uint64_t now_ms);
+
+#endif

@@ -1,0 +1,33 @@
+/* Defines the causes and the fixed limits of the trash (queue/trash/trash.h). This header contains
+ * only plain data. Every node applies these limits, so changing one needs a new format version. */
+#ifndef HF_QUEUE_TRASH_FIELDS_H
+#define HF_QUEUE_TRASH_FIELDS_H
+
+#include <stdint.h>
+
+#define TRASH_SINCE     2 /* The format version that introduced the trash. */
+#define TRASH_KEEP_DAYS 7 /* For how long a message can be restored. */
+
+/* Why the messages of a bin have left their queue. Records and snapshots store these numbers. */
+enum trash_cause {
+    TRASH_FINAL, /* The removal bypasses the trash. */
+    TRASH_REJECTED,
+    TRASH_EXHAUSTED,
+    TRASH_EXPIRED,
+    TRASH_OVERFLOWED,
+    TRASH_UNROUTABLE,
+    /* The causes above are the queue's own rules. The following ones remove many messages at once. */
+    TRASH_PURGED,
+    TRASH_DELETED,
+    TRASH_ENDED, /* The queue has reached the end of its lifetime. */
+    TRASH_CAUSES
+};
+
+/* For how long after its creation a bin receives messages, depending on its cause. */
+#define BIN_RULE_PERIOD_MS (UINT64_C(24) * 3600 * 1000)
+#define BIN_BULK_PERIOD_MS (UINT64_C(60) * 1000)
+/* The most memory cost that a bin of a rule may have, apart from its adopted segments. */
+#define BIN_RULE_MAX_BYTES (UINT64_C(256) << 20)
+#define TRASH_BINS_MAX     2000
+
+#endif

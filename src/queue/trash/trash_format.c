@@ -1,0 +1,88 @@
+/* Encodes and decodes the trash in snapshots. The decoders' input comes from disks and peers, so they
+ * never assert on it. man/holdfast-files.5 has the byte tables. */
+#include "queue/trash/trash.h"
+
+#include "queue/index.h"
+#include "queue/message/ledger.h"
+#include "queue/record/record_check.h"
+#include "queue/record/record_codec.h"
+#include "queue/snapshot/digest.h"
+
+/* The contents of a SNAPSHOT_BIN frame. */
+struct stored_bin {
+    uint64_t number;
+    uint64_t created_ms;
+    uint64_t next_order;
+    struct ledger ledger;
+    struct slice source_name;
+};
+
+static CODEC_INLINE void
+code_bin(struct record_codec c, struct stored_bin *stored, struct bin *fields)
+{
+    CODE_QUEUE_NUMBER(c, stored->number);
+    CODE_U64(c, stored->created_ms);
+    CODE_U64(c, stored->next_order);
+    CODE_QUEUE_NUMBER(c, fields->source);
+    CODE_U64(c, fields->source_created_ms);
+    CODE_U8(c, fields->cause);
+    code_bool(c, &fields->is_dead);
+    CODE_VARINT(c, stored->ledger.entered);
+    CODE_WITH(c, ledger_removed_put, ledger_removed_get, stored->ledger.removed);
+    code_rest(c, &stored->source_name);
+}
+
+static void
+put_bin(struct bytes *out, const struct queue *bin, uint64_t next_order)
+{
+    struct stored_bin stored = {bin->number, bin->created_ms, next_order, bin->ledger,
+                                slice_from_text(bin->bin->source_name)};
+    code_bin(ENCODER(out), &stored, bin->bin);
+}
+
+void
+snapshot_bin_put(struct bytes *out, const struct queue *bin)
+{
+    put_bin(out, bin, bin->next_order);
+}
+
+uint64_t
+digest_bin(const struct queue *bin)
+{
+    struct bytes encoded = {0};
+    put_bin(&encoded, bin, 0); /* The nodes can differ in next_order (queue/state.h). */
+    return digest_mix_and_free(DIGEST_SEED, &encoded);
+}
+
+enum status
+snapshot_bin_get(struct state *s, struct reader *r, uint64_t *digest)
+{
+    struct stored_bin stored = {};
+    struct bin fields = {};
+    code_bin(DECODER(r), &stored, &fields);
+    if (!reader_done(r) || stored.number < BIN_FIRST_NUMBER ||
+        stored.number >= s->trash.next_number || state_queue(s, stored.number) != NULL ||
+        s->trash.bins.count >= TRASH_BINS_MAX || stored.created_ms >= RECORD_TIME_LIMIT ||
+        stored.next_order > 2 * RECORD_NUMBER_LIMIT || fields.source >= s->next_queue ||
+        fields.source_created_ms >= RECORD_TIME_LIMIT || fields.cause == TRASH_FINAL ||
+        fields.cause >= TRASH_CAUSES || !record_is_bin_source(stored.source_name))
+        return ST_CORRUPT;
+    struct queue *bin = bin_new(s, stored.number, &fields, stored.source_name);
+    bin->created_ms = bin->changed_ms = stored.created_ms;
+    bin->next_order = stored.next_order;
+    bin->ledger = stored.ledger;
+    index_add_queue(s, bin);
+    *digest += digest_bin(bin);
+    return ST_OK;
+}
+
+enum status
+snapshot_next_bin_get(struct state *s, struct reader *r)
+{
+    bool is_first = s->trash.next_number == BIN_FIRST_NUMBER;
+    s->trash.next_number = queue_number_read(r);
+    return reader_done(r) && trash_is_enabled(s) && is_first &&
+                   s->trash.next_number > BIN_FIRST_NUMBER
+               ? ST_OK
+               : ST_CORRUPT;
+}
