@@ -57,6 +57,8 @@ put_queue(struct json_writer *w, const struct command *command, const struct que
         json_put_string(w, "amqp_purpose", purpose);
     json_put_string(w, "tier", q->tier == TIER_DEV ? "dev" : "standard");
     json_put_bool(w, "paused", q->is_paused);
+    if (live.held_until_ms != 0)
+        json_put_u64(w, "held_until_ms", live.held_until_ms);
     if (q->fence.phase != FENCE_NONE)
         json_put_string(w, "move_phase", fence_phase_name(q->fence.phase));
     for (size_t i = 0; i < STATS_COLUMNS; i++)
@@ -145,6 +147,10 @@ describe_counts(struct command *command, const struct queue *q)
 {
     struct queue_live live;
     broker_queue_live(command_broker(command), q, &live);
+    if (live.held_until_ms != 0)
+        bytes_printf(&command->text,
+                     "\ndelivery is rate-limited until %s: a snooze holds the queue",
+                     command_time(live.held_until_ms).text);
     bytes_printf(&command->text,
                  "\nmessages %llu, in flight %llu, dead letters %llu, size %llu "
                  "bytes\nretrying %llu, delayed %llu, leased %llu, waiting polls %llu"

@@ -22,7 +22,7 @@ duplicates_is_replacement(enum publish_outcome outcome)
     return outcome == PUBLISH_JOB_REPLACED || outcome == PUBLISH_JOB_REPLACED_STARTED;
 }
 
-/* Returns the outcome of a replacement. Format version 1 cannot say that the job had started. */
+/* Returns the outcome of a replacement. Format version 1 cannot report that the job had started. */
 enum publish_outcome duplicates_replacement_outcome(const struct broker *b, bool had_started);
 
 /* Returns what a publish with replaces_job would free in q. */

@@ -11,6 +11,7 @@ import { scrape, value } from "../lib/monitoring.mjs";
 import { HttpConnection, sqsRequest } from "../lib/sqs_smq.mjs";
 import { Topics } from "../lib/subscriptions.mjs";
 
+const HOUR_MS = 3600000;
 const BATCHES = { extended: true, batch: true, producerid: "" };
 let t;
 
@@ -163,6 +164,9 @@ test("a hold lasts at most an hour, is never shortened, and is shown as a rate l
   await consumer.ask({ id, ack: 0, snooze: 86400, hold: true });
   await consumer.ask({ id: other.id, ack: 0, snooze: 1, hold: true });
   await t.json("queue set long max-deliveries=7");
+  const left = (await t.show("long")).held_until_ms - Date.now();
+  assert.ok(Math.abs(left - HOUR_MS) < 60000, `${left}`);
+  assert.match((await t.ctl("queue show long")).out, /delivery is rate-limited until \d{4}-/);
   const leader = await t.cluster.waitLeader();
   await until(
     async () =>
