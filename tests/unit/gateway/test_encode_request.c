@@ -16,10 +16,7 @@
     {                                                                                              \
         .b = { n, [15] = n }                                                                       \
     }
-#define ACTOR                                                                                      \
-    {                                                                                              \
-        ACTOR_KINDS - 1, VIA_COUNT - 1, 3, "who", {5, "[::1]"}, ""                                 \
-    }
+#define ACTOR {ACTOR_KINDS - 1, VIA_COUNT - 1, 3, "who", {5, "[::1]"}, ""}
 
 /* Checks that the decoder rejects every truncation of the message, and also one extra
  * byte. */
@@ -155,8 +152,14 @@ END_TEST
 
 START_TEST(a_settle_round_trips)
 {
-    static const struct settle_fields sample = {
-        ID(1), true, true, true, false, true, OUTCOME_UNSEEN, UINT32_MAX, NULL, UINT32_MAX - 1};
+    static const struct settle_fields sample = {.id = ID(1),
+                                                .has_id = true,
+                                                .has_retry = true,
+                                                .is_undeliverable_here = true,
+                                                .is_unconfirmed = true,
+                                                .outcome = OUTCOME_UNSEEN,
+                                                .retry_ms = UINT32_MAX,
+                                                .delivery_seq = UINT32_MAX - 1};
     struct request *r = request_of(RPC_SETTLE);
     memcpy(&r->settle, &sample, sizeof sample);
     r->settle.reason = reason_new(slice_from_text("why"));
