@@ -13,6 +13,7 @@
 #include "queue/tenant/access.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
+#include "queue/trash/trash.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -118,12 +119,24 @@ check_state(const struct backup_options *o, const struct loaded_backup *l)
         wrong = "the header's log index is lower than the state's applied index";
     if (wrong == NULL && l->counts.digest != digest)
         wrong = "the digest in the end record does not match the state";
-    if (wrong == NULL && l->counts.queues != l->state->queue_count)
+    if (wrong == NULL && l->counts.queues != l->state->queue_count + l->state->trash.bins.count)
         wrong = "the queue count in the end record does not match the state";
     return wrong == NULL
                ? EXIT_DONE
                : backup_fail(o, EXIT_FAILED, "%s: the backup contains an invalid state: %s",
                              backup_name(o), wrong);
+}
+
+/* A backup omits the files of the trash, so its bins keep only their resident messages. */
+static void
+drop_trash_segments(struct state *s)
+{
+    uint8_t id[sizeof(uint64_t)];
+    BIN_FOREACH (bin, s)
+        for (const struct backlog_segment *g; (g = backlog_after(bin, 0)) != NULL;) {
+            put_u64(id, g->id);
+            backlog_drop(s, bin, slice_of(id, sizeof id), REMOVED_LOST);
+        }
 }
 
 int
@@ -152,8 +165,10 @@ backup_load(const struct backup_options *o, struct loaded_backup *ret_loaded)
     backup_reader_free(r);
     if (code == EXIT_DONE)
         code = check_state(o, &l);
-    if (code == EXIT_DONE)
+    if (code == EXIT_DONE) {
+        drop_trash_segments(l.state);
         code = backup_read_segments(o, &l);
+    }
     /* If o->to is set, the caller copies some queues to a new backup file. The original
      * backup may then lack the segments of the queues that are not copied. */
     if (code == EXIT_DONE && o->to == NULL)
@@ -231,6 +246,9 @@ backup_keep_queue(const struct backup_options *o, struct loaded_backup *l)
         if (!backup_includes(s, q, kept))
             state_apply_record(s, &record, s->timestamp_ms);
     }
+    for (const struct queue *bin; (bin = trash_bin_from(s, 0)) != NULL;)
+        state_apply_record(s, &(struct record){.type = RECORD_QUEUE_DELETE, .queue = bin->number},
+                           s->timestamp_ms);
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (q->topic != NULL)

@@ -46,7 +46,8 @@ backup_name(const struct backup_options *o)
  * code. */
 int backup_fail(const struct backup_options *o, int code, const char *format, ...)
     PRINTF_LIKE(3, 4);
-/* Reads the backup file and validates its state and its segments. Unless o->to is
+/* Reads the backup file, validates its state and its segments, and drops the segments of the
+ * trash from the state. Unless o->to is
  * set, also requires the segments (backup_check_segments()). On success,
  * the caller must release ret_loaded with backup_unload(). Returns EXIT_NOT_FOUND if
  * the file does not exist, and EXIT_FAILED for any other error. */
@@ -63,7 +64,7 @@ bool backup_includes(const struct state *s, const struct queue *q, const struct 
 /* Removes the owner from the schedules of q that belong to an operator's key. Such keys do not move
  * with a queue, so the schedules would stop in another cluster. */
 void backup_disown_schedules(struct state *s, const struct queue *q);
-/* Deletes all access keys and all queues that a backup of o->queue does not include
+/* Deletes all access keys, the trash and all queues that a backup of o->queue does not include
  * from the loaded state. Does
  * nothing if o->queue is NULL. Returns EXIT_NOT_FOUND if the backup has no such
  * queue. */

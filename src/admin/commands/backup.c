@@ -283,6 +283,8 @@ static void
 found_cb(void *ctx, const struct backlog_segment *g)
 {
     struct backup *b = ctx;
+    if (g->queue >= BIN_FIRST_NUMBER) /* A backup omits the files of the trash. */
+        return;
     add_segment(b, STORE_BACKLOG, backlog_listed(g));
     backup_section_note_departed(&b->source->sections[STORE_BACKLOG], g);
 }
