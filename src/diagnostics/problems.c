@@ -191,10 +191,14 @@ problems_check_node(struct problems *p,
     set(p, PROBLEM_POSSIBLE_LOSS, critical_if(h[HEALTH_LOSSES] > 0, SEVERITY_NONE),
         h[HEALTH_LOSS_MS]);
     set(p, PROBLEM_NODE_EMPTY, warn_if(h[HEALTH_WAIT] != NODE_WAIT_NONE), now_ms);
+    /* A peer can report later that the outage began before this node started. */
+    uint64_t down_since_ms = excess_u64(now_ms, f->down_ms);
+    if (down_since_ms + PROBLEM_DOWN_JITTER_MS < p->since_ms[PROBLEM_NODE_DOWN % PROBLEM_SLOTS])
+        p->severity[PROBLEM_NODE_DOWN] = SEVERITY_NONE;
     set(p, PROBLEM_NODE_DOWN,
         f->is_connected || f->has_other_history ? SEVERITY_NONE
                                                 : critical_if(f->is_voter, SEVERITY_WARN),
-        now_ms);
+        down_since_ms);
     set(p, PROBLEM_NODE_COPY, warn_if(f->copy_address[0] != '\0'), now_ms);
     set(p, PROBLEM_NODE_BEHIND, warn_if(f->is_connected && f->lag_ms >= NODE_LAG_MS),
         now_ms - f->lag_ms);

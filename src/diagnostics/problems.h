@@ -12,6 +12,8 @@
 #define PROBLEM_KEY_EXPIRY_MS    (UINT64_C(14) * 24 * 3600 * 1000)
 /* A series of failed logins ends after this time without a failure. */
 #define PROBLEM_LOGINS_MS        (UINT64_C(5) * 60 * 1000)
+/* Two measurements of how long a node has been down can differ by this much. */
+#define PROBLEM_DOWN_JITTER_MS   3000
 #define PROBLEM_SKEW_MS          2000
 /* The server cannot tell a hung handler from a long job, and ordinary jobs can take half an hour. */
 #define PROBLEM_STUCK_MS         (UINT64_C(60) * 60 * 1000)

@@ -193,6 +193,9 @@ enum health {
     HEALTH_LOSS_MS, /* The wall-clock time of the newest of them. */
     HEALTH_LOSS_IS_QUARANTINE, /* 1 if it has quarantined a log, otherwise 0. */
     HEALTH_COPY_OF,            /* The member of which this node refuses a copy, or 0. */
+    /* The peer that has been unreachable for the longest time, or 0, and that time. */
+    HEALTH_DOWN_PEER,
+    HEALTH_DOWN_MS,
     HEALTH_COUNT
 };
 
@@ -210,6 +213,7 @@ struct node_sample {
     bool is_connected;
     bool has_other_history;
     char copy_address[64]; /* The IP address of a running copy of the node, or "". */
+    uint64_t down_ms;      /* How long the node has been unreachable, as far as that is known. */
     uint64_t lag_entries;  /* Only the leader knows lag_entries and lag_ms. */
     uint64_t lag_ms;
     uint64_t health[HEALTH_COUNT]; /* All zero if the node has not reported. */

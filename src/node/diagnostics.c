@@ -83,6 +83,8 @@ static const char *const HEALTH_NAMES[HEALTH_COUNT] = {
     [HEALTH_LOSS_MS] = "loss_ms",
     [HEALTH_LOSS_IS_QUARANTINE] = "loss_is_quarantine",
     [HEALTH_COPY_OF] = "copy_of",
+    [HEALTH_DOWN_PEER] = "down_peer",
+    [HEALTH_DOWN_MS] = "down_ms",
 };
 
 static uint64_t
@@ -158,6 +160,58 @@ find_copy(const struct node *n)
     return found;
 }
 
+/* Returns for how long a member has been unreachable, or 0. */
+static uint64_t
+down_ms(const struct diagnostics *r, uint64_t node, uint64_t now_ms)
+{
+    for (const struct down_peer *p = r->down; p < r->down + r->down_count; p++)
+        if (p->node == node)
+            return p->down_ms + sample_age_ms(r->down_at_ms, now_ms);
+    return 0;
+}
+
+static void
+watch_peers(struct node *n, uint64_t now_ms)
+{
+    struct diagnostics *r = &n->diagnostics;
+    struct down_peer down[LIMIT_PEERS] = {0};
+    uint32_t count = 0;
+    struct rlog_members members;
+    struct cluster_peer_info link;
+    node_members(n, &members);
+    for (uint32_t i = 0; i < members.count; i++) {
+        uint64_t id = members.members[i].id;
+        if (id != n->config->node_id && cluster_peer(n->cluster, id, &link) == ST_OK &&
+            (!link.is_connected || link.is_relayed || link.is_silent))
+            down[count++] = (struct down_peer){id, down_ms(r, id, now_ms)};
+    }
+    memcpy(r->down, down, sizeof down);
+    r->down_count = count;
+    r->down_at_ms = now_ms;
+}
+
+static void
+collect_longest_down(const struct diagnostics *r, uint64_t health[HEALTH_COUNT])
+{
+    health[HEALTH_DOWN_PEER] = health[HEALTH_DOWN_MS] = 0;
+    for (const struct down_peer *p = r->down; p < r->down + r->down_count; p++) {
+        if (p->down_ms < health[HEALTH_DOWN_MS])
+            continue;
+        health[HEALTH_DOWN_PEER] = p->node;
+        health[HEALTH_DOWN_MS] = p->down_ms;
+    }
+}
+
+/* A node that has just started learns from a peer since when a third one has been down. */
+static void
+adopt_longest_down(struct diagnostics *r, const uint64_t health[HEALTH_COUNT])
+{
+    for (struct down_peer *p = r->down; p < r->down + r->down_count; p++)
+        if (p->node == health[HEALTH_DOWN_PEER] &&
+            health[HEALTH_DOWN_MS] > p->down_ms + PROBLEM_DOWN_JITTER_MS)
+            p->down_ms = health[HEALTH_DOWN_MS];
+}
+
 static void
 collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
 {
@@ -202,6 +256,7 @@ collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
     health[HEALTH_QUOTA_OTHERS] = report->others;
     health[HEALTH_WAIT] = node_bootstrap_wait(n, &health[HEALTH_WAIT_PEER]);
     health[HEALTH_COPY_OF] = find_copy(n) != NULL ? find_copy(n)->node : 0;
+    collect_longest_down(&n->diagnostics, health);
     health[HEALTH_DEFINITIONS_FAILED] = n->definitions.has_failed;
     health[HEALTH_FAILED_LOGINS] = n->diagnostics.failed_logins.series;
     health[HEALTH_FAILED_LOGIN_AGE_MS] =
@@ -270,6 +325,7 @@ diagnostics_read_health(struct node *n, uint64_t peer, struct slice json)
             reported->health[i] = (uint64_t)value;
     }
     if (is_valid) {
+        adopt_longest_down(&n->diagnostics, reported->health);
         read_text(&o, "loss_path", reported->loss.path, sizeof reported->loss.path);
         read_text(&o, "loss_reason", reported->loss.reason, sizeof reported->loss.reason);
         read_text(&o, "copy_address", reported->copy_address, sizeof reported->copy_address);
@@ -319,6 +375,7 @@ sample_peer(struct node *n,
         f->is_silent = link.is_silent;
     }
     f->role = f->is_connected ? "unknown" : "unreachable";
+    f->down_ms = f->is_connected ? 0 : down_ms(r, f->id, now_ms);
     if (f->is_connected && reported->node == f->id && now_ms < reported->at_ms + HEALTH_VALID_MS) {
         memcpy(f->health, reported->health, sizeof f->health);
         f->loss = reported->loss;
@@ -511,6 +568,7 @@ node_diagnostics_tick(struct node *n, uint64_t now_ms)
     r->due_ms = now_ms + MONITOR_SCAN_MS;
     measure_disk(n, now_ms);
     count_failed_logins(n, now_ms);
+    watch_peers(n, now_ms);
     replica_get_status(n->replica, &status);
     if (r->leadership == 0 && status.log.leader != 0 && !n->is_removed) {
         monitor_clear_cluster(&r->monitor);

@@ -36,6 +36,14 @@ struct diagnostics {
         struct loss_sample loss;
         char copy_address[64]; /* Belongs to HEALTH_COPY_OF. */
     } reported[LIMIT_PEERS];
+    /* The unreachable members. Every node keeps this list, in any role, so that the age of an outage
+     * does not restart with a change of leader. */
+    struct down_peer {
+        uint64_t node;
+        uint64_t down_ms; /* For how long it had been unreachable at down_at_ms. */
+    } down[LIMIT_PEERS];
+    uint32_t down_count;
+    uint64_t down_at_ms;
     struct histogram syncs; /* The fsync histogram when sync_us was last computed. */
     uint64_t sync_us;
     struct forecast forecast; /* Every node measures its own disk, in any role. */

@@ -21,6 +21,8 @@ test("every visitor reads that the node has no peers, and gets in when one retur
   await hidden.signIn(cluster.info.access_key);
   await cluster.command("kill", "1");
   await hidden.sees(/Node 1 .* is unreachable.* 1 problem needs attention/);
+  const downSince = () => cluster.ctl(3, "overview", "show").problems.find(({ node }) => node === 1).since_ms;
+  const killedBy = Date.now();
   await setHidden(hidden, true);
   await cluster.command("kill", "2");
   await until(() => cluster.run("logs", "3").includes("keys.suspended"), WAIT_MS, 500);
@@ -42,6 +44,13 @@ test("every visitor reads that the node has no peers, and gets in when one retur
   for (const tab of [hidden, newcomer]) {
     await tab.isLive();
     assert.doesNotMatch(await tab.text(), NO_QUORUM);
+  }
+  // The leader has either just started or just taken over, and each has seen only a part of the outage.
+  for (let round = 0; round < 2; round++) {
+    await until(() => downSince() < killedBy + 4000);
+    const leader = await cluster.waitLeader();
+    if (round === 0)
+      await until(() => cluster.ctl(leader, "cluster", "step-down")).then(() => cluster.waitLeader(leader));
   }
   await guesser.sees("The key id or secret is incorrect");
   assert.deepEqual(

@@ -171,6 +171,19 @@ print_values(struct bytes *out, const struct stats_series *series)
 }
 
 static void
+put_outages(struct json_writer *w, const struct stats_series *series)
+{
+    json_array_begin(w, "outages");
+    for (uint32_t i = 0; i < series->outage_count; i++) {
+        json_object_begin(w, NULL);
+        json_put_u64(w, "from_ms", series->outages[i].from_ms);
+        json_put_u64(w, "to_ms", series->outages[i].to_ms);
+        json_object_end(w);
+    }
+    json_array_end(w);
+}
+
+static void
 print_outages(struct bytes *out, const struct stats_series *series)
 {
     for (uint32_t i = 0; i < series->outage_count; i++)
@@ -202,6 +215,7 @@ reply(struct command *command, struct history *h)
     json_put_u64(&w, "queue_count", h->busiest.offered);
     json_put_bool(&w, "complete", true);
     put_values(&w, &h->series);
+    put_outages(&w, &h->series);
     json_object_end(&w);
     print_values(&command->text, &h->series);
     print_outages(&command->text, &h->series);

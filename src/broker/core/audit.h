@@ -57,8 +57,8 @@ void broker_audit_read(struct broker *b, const struct queue *q);
  * is fsynced, because an event that a client has read must never be lost. */
 
 /* Adds the audit event for a log record that deletes or pauses a queue or changes settings,
- * credentials, an access key or a policy. Does nothing for other records. Call it before applying
- * the record. */
+ * credentials, an access key or a policy, and for one that closes a session, reschedules a message or
+ * records a backup. Does nothing for other records. Call it before applying the record. */
 void audit_record(struct broker *b, const struct record *record);
 
 /* Adds the event for an object whose policies have just changed these settings. `warning` is the
