@@ -1,6 +1,7 @@
 // Tests what the console's visitors read while the cluster has no quorum, and that their pages recover.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { Api } from "../e2e/lib/api.mjs";
 import { Cluster, until } from "../e2e/lib/harness.mjs";
 import { NO_QUORUM, Tab, WAIT_MS, launch } from "./browser.mjs";
 
@@ -21,7 +22,8 @@ test("every visitor reads that the node has no peers, and gets in when one retur
   await hidden.signIn(cluster.info.access_key);
   await cluster.command("kill", "1");
   await hidden.sees(/Node 1 .* is unreachable.* 1 problem needs attention/);
-  const downSince = () => cluster.ctl(3, "overview", "show").problems.find(({ node }) => node === 1).since_ms;
+  const downSince = async () =>
+    (await new Api(cluster, 3).ok("overview/show")).problems.find(({ node }) => node === 1).since_ms;
   const killedBy = Date.now();
   await setHidden(hidden, true);
   await cluster.command("kill", "2");
@@ -47,7 +49,7 @@ test("every visitor reads that the node has no peers, and gets in when one retur
   }
   // The leader has either just started or just taken over, and each has seen only a part of the outage.
   for (let round = 0; round < 2; round++) {
-    await until(() => downSince() < killedBy + 4000);
+    await until(async () => (await downSince()) < killedBy + 4000);
     const leader = await cluster.waitLeader();
     if (round === 0)
       await until(() => cluster.ctl(leader, "cluster", "step-down")).then(() => cluster.waitLeader(leader));
