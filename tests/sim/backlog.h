@@ -5,7 +5,7 @@
  * part of the time, so the queue is usually larger than the resident budget. The publisher
  * also acts as the operator, which redrives, moves and purges, and cancels, replaces and
  * reschedules the two thirds of the messages that have job ids. It fills and deletes a
- * second queue, "spare", which only the comparisons of states and files check. */
+ * second queue, "spare", and restores the trash to it (checker_trash.c). */
 #ifndef HF_SIM_BACKLOG_H
 #define HF_SIM_BACKLOG_H
 

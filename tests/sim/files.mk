@@ -27,6 +27,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/checker/checker_replies.c \
 	tests/sim/checker/checker_topics.c \
 	tests/sim/checker/checker_transactions.c tests/sim/transactions.h \
+	tests/sim/checker/checker_trash.c \
 	tests/sim/checker/checker_unresponsive.c \
 	tests/sim/checker/checker_work.c \
 	tests/sim/checker/checker_outputs.c tests/sim/outputs.h \
@@ -124,7 +125,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=stats_block_new,--wrap=replica_accepts_commands \
 	-Wl,--wrap=exchange_execute,--wrap=exchange_alternate \
 	-Wl,--wrap=admission_check,--wrap=publish_message,--wrap=forward_all \
-	-Wl,--wrap=backlog_reader_fails_at \
+	-Wl,--wrap=backlog_reader_fails_at,--wrap=trash_bin_for_segment,--wrap=backlog_undo \
 	-Wl,--wrap=rlog_report_data,--wrap=rlog_submit,--wrap=io_watch_end_read,--wrap=replica_receive \
 	-Wl,--wrap=rlog_read_unapplied -Wl,--wrap=rlog_commit_held \
 	-Wl,--wrap=pager_read_ahead,--wrap=segment_store_new,--wrap=storage_is_synced \

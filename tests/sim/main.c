@@ -198,6 +198,8 @@ print_paging(const struct sim_counts *c)
                  (unsigned long long)c->segments, (unsigned long long)c->key_segments,
                  (unsigned long long)c->segments_dropped, (unsigned long long)c->segments_corrupted,
                  (unsigned long long)c->drained, (unsigned long long)c->unpaged_runs);
+    (void)printf("trash: %llu segments adopted, %llu messages restored\n",
+                 (unsigned long long)c->segments_adopted, (unsigned long long)c->restored);
 }
 
 static void

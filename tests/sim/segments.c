@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "queue/message/message_history.h"
+#include "queue/trash/trash.h"
 #include "tests/sim/backlog.h"
 #include "tests/sim/checker/checker.h"
 
@@ -34,6 +35,7 @@ segment_model_close(struct sim *s)
         }
         mem_free(g->messages);
         bytes_fini(&g->bytes);
+        bytes_fini(&g->adoptions);
         mem_free(g);
     }
     map_fini(&s->segments->ids);
@@ -56,11 +58,12 @@ segment_model_find(const struct sim *s, uint64_t id)
 /* --- Page-outs --- */
 
 static struct model_segment *
-add_segment(struct sim *s, const struct state *state, uint64_t queue, uint64_t id)
+add_segment(struct sim *s, const struct state *state, const struct queue *q, uint64_t id)
 {
     struct model_segment *g = mem_calloc(1, sizeof *g);
     g->id = id;
-    g->queue = queue;
+    g->queue = g->owner = q->number;
+    g->is_disposable = queue_is_disposable(q);
     g->epoch_floor_ms = state->epoch_floor_ms;
     map_insert(&s->segments->ids, &g->in_ids, map_hash_u64(id));
     list_push_back(&s->segments->all, &g->in_all);
@@ -114,7 +117,7 @@ __wrap_backlog_page_out(struct state *state, struct queue *q, struct record_page
     struct sim *s = checker_world();
     struct model_segment *g = segment_model_find(s, page->segment);
     if (g == NULL)
-        g = add_segment(s, state, q->number, page->segment);
+        g = add_segment(s, state, q, page->segment);
     if (g->epoch_floor_ms != state->epoch_floor_ms || page->offset != g->bytes.size)
         sim_violation(
             s, "own-segment: a leader appends to segment %" PRIu64 " of an earlier leader epoch",

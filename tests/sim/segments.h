@@ -24,13 +24,22 @@ struct model_message {
     uint8_t holders;
 };
 
+/* A decision of the leader of this term to move a segment to a bin. */
+struct adoption {
+    uint64_t term;
+    uint64_t bin;
+};
+
 struct model_segment {
     struct map_node in_ids;
     struct list_node in_all;
     /* Linked while the segment may have a message that the nodes must still keep. */
     struct list_node in_needed;
     uint64_t id;
-    uint64_t queue;
+    uint64_t queue;          /* The number in the name of its file. */
+    uint64_t owner;          /* The queue or bin that has it according to the committed entries. */
+    struct bytes adoptions;  /* An array of struct adoption. */
+    bool is_disposable;      /* True if the messages of its queue never enter the trash. */
     uint64_t epoch_floor_ms; /* Identifies the leader epoch that created the segment. */
     struct bytes bytes;      /* The correct content of the file. */
     uint32_t committed_bytes;
@@ -99,6 +108,21 @@ void walk_skip_segment(struct message_walk *walk);
 
 /* Works like queue_message(), but also finds a paged-out message. q may be NULL. */
 const struct message *sim_find_message(const struct queue *q, const struct uuid *id);
+
+/* checker_trash.c */
+
+/* Returns the bin that adopts g because an entry of this term removes it from its owner, or 0. */
+uint64_t bins_adopter(struct sim *s, const struct model_segment *g, bool is_final, uint64_t term);
+
+/* These check a message before and after a restore moves it. `order` is the lowest order number that
+ * it may get. */
+void bins_check_restore(struct sim *s, const struct message *m, const struct queue *to);
+void
+bins_check_restored(struct sim *s, const struct message *m, const struct queue *to, uint64_t order);
+
+/* These check the latest restore in the state of any node, and at the end. */
+void bins_check_state(struct sim *s, const struct state *state);
+void bins_finish(struct sim *s, const struct state *state);
 
 /* checker_segments.c */
 

@@ -140,6 +140,7 @@ struct sim_counts {
     uint64_t attached, recovered, retried, closed, duplicates, body_refs, parts;
     uint64_t paged_out, paged_in, drained;
     uint64_t segments, key_segments, segments_dropped, segments_corrupted;
+    uint64_t segments_adopted, restored;
     /* The runs in which a majority was healthy for the liveness bound while another member was
      * faulty. */
     uint64_t degraded_runs;

@@ -9,14 +9,14 @@
 #include "queue/message/move.h"
 #include "queue/message/outcomes.h"
 #include "queue/snapshot/digest.h"
+#include "queue/trash/trash.h"
 #include "tests/sim/mutant/mutant.h"
 #include "tests/sim/sim.h"
 
 void
 sim_check_ledgers(struct sim *s, const struct sim_node *n)
 {
-    LIST_FOREACH (node, &replica_state(n->replica)->queues) {
-        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+    QUEUE_AND_BIN_FOREACH (q, replica_state(n->replica)) {
         if (!ledger_is_balanced(q))
             sim_violation(s, "ledger: the queue %s is not balanced on n%u", q->name, n->id);
         if (q->counts.messages != q->counts.durable &&

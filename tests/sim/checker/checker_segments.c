@@ -52,6 +52,15 @@ is_in_segment(const struct sim *s, const struct model_message *m)
     return oracle_is_committed(s->oracle, m->out) && !oracle_is_committed(s->oracle, m->left);
 }
 
+static bool
+has_messages(const struct sim *s, const struct model_segment *g)
+{
+    for (uint32_t i = 0; i < g->count; i++)
+        if (is_in_segment(s, &g->messages[i]))
+            return true;
+    return false;
+}
+
 static void
 record_page_out(struct sim *s,
                 const struct record_page_out *page,
@@ -90,15 +99,19 @@ record_page_in(struct sim *s, const struct record_page_in *page, struct log_posi
         m->left = at;
         s->counts.paged_in++;
     }
-    for (uint32_t i = 0; i < g->count; i++)
-        if (is_in_segment(s, &g->messages[i]))
-            return false;
-    return true;
+    return !has_messages(s, g);
 }
 
+/* The messages of a segment that a bin adopts stay in their file, which the nodes must keep. */
 static void
-record_drop(struct sim *s, struct model_segment *g, struct log_position at)
+record_drop(struct sim *s, struct model_segment *g, bool is_final, struct log_position at)
 {
+    uint64_t bin = has_messages(s, g) ? bins_adopter(s, g, is_final, at.term) : 0;
+    if (bin != 0) {
+        g->owner = bin;
+        s->counts.segments_adopted++;
+        return;
+    }
     for (uint32_t i = 0; i < g->count; i++)
         if (is_in_segment(s, &g->messages[i]))
             g->messages[i].left = at;
@@ -112,7 +125,8 @@ record_job_deleted(struct sim *s, const uint8_t *hash, struct log_position at)
     LIST_FOREACH (node, &s->segments->needed) {
         struct model_segment *g = needed_segment(node);
         for (struct model_message *m = g->messages; m < g->messages + g->count; m++) {
-            if (!message_owns_job_id(&m->message) || !is_in_segment(s, m) ||
+            if (g->owner >= BIN_FIRST_NUMBER || !message_owns_job_id(&m->message) ||
+                !is_in_segment(s, m) ||
                 memcmp(message_job_id(&m->message).data, hash, JOB_HASH_BYTES) != 0)
                 continue;
             m->left = at;
@@ -136,11 +150,14 @@ record_change(struct sim *s, const struct record *record, struct log_position at
         return record_job_deleted(s, record->jobs.data, at);
     if (record->type == RECORD_SEGMENT_DROP)
         for (size_t i = 0; i < record->segments.size; i += sizeof(uint64_t))
-            record_drop(s, segment_model_find(s, get_u64(record->segments.data + i)), at);
+            record_drop(s, segment_model_find(s, get_u64(record->segments.data + i)),
+                        record->segments_removal == REMOVED_DELETED ||
+                            record->segments_removal == REMOVED_LOST,
+                        at);
     if (record->type == RECORD_QUEUE_DELETE)
         LIST_FOREACH (node, &s->segments->needed)
-            if (needed_segment(node)->queue == record->queue)
-                record_drop(s, needed_segment(node), at);
+            if (needed_segment(node)->owner == record->queue)
+                record_drop(s, needed_segment(node), record->trash_cause == TRASH_FINAL, at);
     return record->type == RECORD_SEGMENT_DROP || record->type == RECORD_QUEUE_DELETE;
 }
 

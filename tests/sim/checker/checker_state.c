@@ -166,6 +166,7 @@ checker_node(struct checker *k, struct sim *s, struct sim_node *n)
         sim_violation(s, "node %u: state_check: %s", n->id, fault);
     tasks_check_state(s, state);
     deep_check_state(s, state);
+    bins_check_state(s, state);
     topics_check_state(s, n);
     const char *what = broker_check(replica_broker(n->replica));
     if (what != NULL)
@@ -338,6 +339,7 @@ checker_finish(struct checker *k, struct sim *s)
     sim_importer_finish(s, leader);
     sim_scheduler_finish(s, leader);
     deep_finish(s, replica_state(leader->replica));
+    bins_finish(s, replica_state(leader->replica));
     check_messages(k, s, q);
     for (uint64_t key = 1; key <= checker_count(k); key++)
         check_missing(s, checker_known(k, key));

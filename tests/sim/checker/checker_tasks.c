@@ -53,6 +53,15 @@ void
 __wrap_message_redrive(
     struct state *s, struct message *m, struct queue *to, uint64_t order, uint64_t now_ms)
 {
+    if (m->queue->bin != NULL) {
+        if (queue_message(to, &m->id) != NULL)
+            sim_violation(checker_world(), "one-queue: a message is in a bin and in a queue");
+        uint64_t first_order = s->undo_log != NULL ? to->next_order : 0;
+        bins_check_restore(checker_world(), m, to);
+        __real_message_redrive(s, m, to, order, now_ms);
+        bins_check_restored(checker_world(), m, to, first_order);
+        return;
+    }
     if (to->is_dedicated) { /* checker_topics.c checks subscriptions. */
         __real_message_redrive(s, m, to, order, now_ms);
         if (mutant_breaks(BROKEN_DROPPED))

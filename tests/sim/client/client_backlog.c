@@ -7,8 +7,10 @@
 #include "broker/operator/task.h"
 #include "broker/publish/pending.h"
 #include "broker/publish/publish.h"
+#include "broker/trash/trash_bounds.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/bulk.h"
+#include "queue/trash/trash.h"
 #include "tests/sim/segments.h"
 
 #include <assert.h>
@@ -121,6 +123,34 @@ start_promotion(struct sim *s, struct sim_node *n)
     struct task_spec spec = {.kind = TASK_PROMOTE, .rate = sim_chance(s, 700) ? 0 : 30};
     spec.key = slice_of("a", sim_range(s, 0, 1));
     (void)!broker_start_task(replica_broker(n->replica), queue_of(n, DEEP_QUEUE), &spec);
+}
+
+/* Deletes some bin of the backlog's queues, or restores all bins of its source to the spare queue. */
+static void
+use_trash(struct sim *s, struct sim_node *n)
+{
+    struct broker *b = replica_broker(n->replica);
+    const struct queue *chosen = NULL;
+    uint64_t count = 0;
+    BIN_FOREACH (bin, b->state)
+        if ((strcmp(bin->bin->source_name, DEEP_QUEUE) == 0 ||
+             strcmp(bin->bin->source_name, DEEP_SPARE_QUEUE) == 0) &&
+            sim_range(s, 0, count++) == 0)
+            chosen = bin;
+    if (chosen == NULL)
+        return;
+    if (sim_chance(s, 250)) {
+        trash_delete_bin(b, chosen);
+        return;
+    }
+    struct task_spec spec = {.kind = TASK_RESTORE, .rate = sim_chance(s, 500) ? 0 : 100};
+    BIN_FOREACH (bin, b->state) {
+        if (strcmp(bin->bin->source_name, chosen->bin->source_name) != 0)
+            continue;
+        spec.bin = spec.bin == NULL ? bin : spec.bin;
+        spec.last_bin = bin->number;
+    }
+    (void)!broker_start_task(b, queue_of(n, DEEP_SPARE_QUEUE), &spec);
 }
 
 /* Runs one step of a purge of the messages with a rare key. The purge ends with its
@@ -284,6 +314,8 @@ operate(struct sim *s, struct sim_node *n)
     else if (d->has_spare_queue && sim_chance(s, 40))
         (void)!broker_delete_queue(replica_broker(n->replica), slice_from_text(DEEP_SPARE_QUEUE),
                                    &batch);
+    else if (d->has_spare_queue && sim_chance(s, 80))
+        use_trash(s, n);
     else if (d->bulk_epoch == n->epoch || sim_chance(s, 15))
         purge_key(s, n);
     else if (sim_chance(s, 60))

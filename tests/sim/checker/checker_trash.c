@@ -1,0 +1,124 @@
+/* Follows the bins of the trash (queue/trash/trash.h), and checks the restores of client_backlog.c.
+ * checker_segments.c checks that the nodes keep the files of bins.
+ *
+ *   adoption          A bin adopts a removed segment unless the removal is final.
+ *   restore-scope     Only a running restore takes a message from a bin, and only from its own bins.
+ *   restore-reset     A restored message is waiting, has no deliveries, and is last in its queue.
+ *   restore-complete  A finished restore has emptied the bins of its source's deletions.
+ *   restore-ends      No restore is running at the end. */
+#include "queue/backlog/backlog_internal.h"
+#include "queue/task.h"
+#include "queue/trash/trash.h"
+#include "queue/undo_records.h"
+#include "tests/sim/backlog.h"
+#include "tests/sim/checker/checker.h"
+#include "tests/sim/mutant/mutant.h"
+#include "tests/sim/segments.h"
+
+#include <inttypes.h>
+
+/* --- Adoptions --- */
+
+/* A leader adopts a segment before the commit, so the leaders of several terms may do so. */
+static void
+note_adoption(struct sim *s, const struct state *state, uint64_t segment, uint64_t bin)
+{
+    for (uint32_t i = 1; i <= s->node_count; i++) {
+        const struct sim_node *n = &s->nodes[i];
+        struct rlog_status log;
+        if (!n->is_alive || replica_state(n->replica) != state)
+            continue;
+        rlog_get_status(replica_rlog(n->replica), &log);
+        bytes_put(&segment_model_find(s, segment)->adoptions, &(struct adoption){log.term, bin},
+                  sizeof(struct adoption));
+    }
+}
+
+uint64_t
+bins_adopter(struct sim *s, const struct model_segment *g, bool is_final, uint64_t term)
+{
+    const struct adoption *all = (const void *)g->adoptions.data;
+    if (is_final || g->is_disposable || g->owner >= BIN_FIRST_NUMBER)
+        return 0;
+    for (size_t i = g->adoptions.size / sizeof *all; i-- > 0;)
+        if (all[i].term == term)
+            return all[i].bin;
+    sim_violation(s, "adoption: no bin has adopted segment %" PRIu64, g->id);
+}
+
+/* --- Restores --- */
+
+void
+bins_check_restore(struct sim *s, const struct message *m, const struct queue *to)
+{
+    const struct queue_task *task = task_running(to, TASK_RESTORE);
+    if (task == NULL || m->queue->number > task->restore.last_bin ||
+        bin_source_hash(m->queue) != task->restore.source_hash)
+        sim_violation(s, "restore-scope: a message leaves %s, which no restore has selected",
+                      m->queue->name);
+    s->counts.restored += to->state->undo_log != NULL;
+}
+
+void
+bins_check_restored(struct sim *s, const struct message *m, const struct queue *to, uint64_t order)
+{
+    if (m->queue != to || m->state != MESSAGE_WAITING || m->deliveries != 0 || m->order < order)
+        sim_violation(s, "restore-reset: a restored message is not a new one of %s", to->name);
+}
+
+static const struct queue_task *
+newest_restore(const struct state *state)
+{
+    const struct queue *q = state_queue_by_name(state, slice_from_text(DEEP_SPARE_QUEUE));
+    return q == NULL ? NULL : task_by_age(q, 0);
+}
+
+void
+bins_check_state(struct sim *s, const struct state *state)
+{
+    const struct queue_task *task = newest_restore(state);
+    if (task == NULL || task->state != TASK_FINISHED)
+        return;
+    BIN_FOREACH (bin, state)
+        if (bin->bin->cause == TRASH_DELETED && bin->number <= task->restore.last_bin &&
+            bin_source_hash(bin) == task->restore.source_hash && bin->counts.messages > 0)
+            sim_violation(s, "restore-complete: a finished restore has left messages in %s",
+                          bin->name);
+}
+
+void
+bins_finish(struct sim *s, const struct state *state)
+{
+    const struct queue_task *task = newest_restore(state);
+    if (task != NULL && task->state == TASK_RUNNING)
+        sim_violation(s, "restore-ends: a restore is still running at the end");
+}
+
+/* --- Mutants. mutant_wrap.c explains the wrapping --- */
+
+WRAPPED(trash_bin_for_segment);
+WRAPPED(backlog_undo);
+
+/* Under BROKEN_ADOPTED_FILE, each follower deletes the file as it does after a final removal. */
+struct queue *
+__wrap_trash_bin_for_segment(struct state *s,
+                             const struct queue *q,
+                             const struct backlog_segment *g,
+                             enum trash_cause cause)
+{
+    struct queue *bin = __real_trash_bin_for_segment(s, q, g, cause);
+    if (bin != NULL && s->undo_log != NULL)
+        note_adoption(checker_world(), s, g->id, bin->number);
+    else if (bin != NULL && s->backlog_cb != NULL && mutant_breaks(BROKEN_ADOPTED_FILE))
+        s->backlog_cb(s->backlog_ctx,
+                      &(struct backlog_change){.queue = g->queue, .segment = g->id});
+    return bin;
+}
+
+void
+__wrap_backlog_undo(struct state *s, const struct undo_record *undo)
+{
+    bool is_adoption = undo->backlog.old == NULL && undo->backlog.now->origin != 0;
+    if (!is_adoption || !mutant_breaks(BROKEN_ADOPTION_UNDO))
+        __real_backlog_undo(s, undo);
+}
