@@ -20,6 +20,7 @@ tests_model_holdfast_model_SOURCES = \
 	tests/model/spec/publish.c \
 	tests/model/spec/questions.c \
 	tests/model/spec/state.h \
+	tests/model/spec/trash.c \
 	tests/model/spec/turns.c \
 	tests/model/script.c tests/model/script.h \
 	tests/model/clients/amqp091.c \

@@ -23,6 +23,10 @@ enum observation_type {
     SAW_TASK_END,  /* Has `task`, is_finished, `count` and `remaining`. */
     SAW_OCCURRENCE, /* A schedule of `queue` has published. Has `serial` and `publication`. */
     SAW_DEFINITION, /* A setting, the metadata or a binding of `queue` has changed. Has `unbound`. */
+    /* --- From the observer, about the trash. All have `bin`, and `queue` is its source --- */
+    SAW_BIN_ENTRY, /* Follows a departure or deletion, or an unroutable publish. Has `cause`. */
+    SAW_BIN_EXIT,  /* Has `removal`, and `target` if the message is restored. */
+    SAW_BIN_END,   /* The bin is gone. If `bin` is 0, a migration has left all bins behind. */
     /* --- From the clients. All have `client` --- */
     /* Has `queue`, `id`, `color`, is_polled, and serial 0 if the body is not a published one. For an
      * SQS lease, it also has is_leased and delay_ms, which is NEVER for the queue's own duration. */
@@ -47,6 +51,18 @@ enum removal {
     LEFT_MOVED,
 };
 
+enum bin_cause {
+    BIN_REJECTED,
+    BIN_EXHAUSTED,
+    BIN_EXPIRED,
+    BIN_OVERFLOWED,
+    BIN_UNROUTABLE,
+    BIN_PURGED,
+    BIN_DELETED,
+    BIN_ENDED,
+    BIN_NONE /* The removal is final. */
+};
+
 enum death {
     DIED_REJECTED,
     DIED_EXHAUSTED,
@@ -65,7 +81,7 @@ enum settlement {
     SETTLE_EXTEND
 };
 
-enum task_type { DO_REDRIVE, DO_MOVE, DO_PROMOTE, DO_REPLAY, DO_RETURN, TASK_TYPES };
+enum task_type { DO_REDRIVE, DO_MOVE, DO_PROMOTE, DO_REPLAY, DO_RETURN, DO_RESTORE, TASK_TYPES };
 
 struct observation {
     enum observation_type type;
@@ -86,6 +102,8 @@ struct observation {
     uint64_t forwarding;
     uint64_t publication; /* From the observer: a number that all copies of one publish share. */
     uint64_t count, remaining;
+    uint64_t bin; /* The number of a bin, or 0. */
+    enum bin_cause cause;
     char unbound[NAME_BYTES]; /* The destination of a binding that was deleted, or empty. */
     char color[NAME_BYTES];   /* "?" if the client's protocol shows no attributes. */
     char route[NAME_BYTES];   /* The routing key of an AMQP 0-9-1 delivery, or empty. */

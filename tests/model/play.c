@@ -61,10 +61,11 @@ fail_run(const char *property, const char *format, ...)
 static void
 print_observation(const struct observation *o)
 {
-    static const char *const types[] = {"arrival",    "assignment",    "return",       "reschedule",
-                                        "death",      "revival",       "departure",    "deletion",
-                                        "task-end",   "occurrence",    "definition",   "delivery",
-                                        "settlement", "confirmed-ack", "consumer-end", "purge-end"};
+    static const char *const types[] = {"arrival",       "assignment",   "return",     "reschedule",
+                                        "death",         "revival",      "departure",  "deletion",
+                                        "task-end",      "occurrence",   "definition", "bin-entry",
+                                        "bin-exit",      "bin-end",      "delivery",   "settlement",
+                                        "confirmed-ack", "consumer-end", "purge-end"};
     static const char *const removals[] = {"deleted", "expired", "discarded", "unroutable",
                                            "merged",  "lost",    "acked",     "moved"};
     static const char *const deaths[] = {"rejected", "exhausted", "operator",
@@ -72,7 +73,7 @@ print_observation(const struct observation *o)
     printf("  %.3f %s %s", (double)(o->at_ms - start_ms) / 1000, types[o->type], o->queue);
     if (o->serial != 0)
         printf(" %u id=%04x", o->serial, (unsigned)(o->id & 0xffff));
-    if (o->type == SAW_DEPARTURE || o->type == SAW_DEATH)
+    if (o->type == SAW_DEPARTURE || o->type == SAW_BIN_EXIT || o->type == SAW_DEATH)
         printf(" %s", o->type == SAW_DEATH ? deaths[o->death] : removals[o->removal]);
     if (o->ready_ms > o->at_ms)
         printf(" ready=%.3f", (double)(o->ready_ms - start_ms) / 1000);
@@ -115,7 +116,7 @@ judge_held(unsigned from, unsigned to)
         judged_count += o->type == SAW_ARRIVAL && o->forwarding != 0;
         if (judged_count > JUDGED_MAX)
             end_large_run();
-        if (o->type != SAW_DEFINITION)
+        if (o->type != SAW_DEFINITION && o->bin == 0)
             compare_observe(o);
         model_observe(o);
     }

@@ -92,8 +92,10 @@ add_delivery_settings(unsigned percent)
 {
     if (chance(MESSAGE_KEYS, 2 * percent))
         add("key-mode=%s", one_of("ordered ordered ordered limit fair fair auto none"));
+    /* Version 1 refuses a limit of 1 in some modes, which the plain run of a comparison accepts. */
     if (chance(MESSAGE_KEYS, percent / 2))
-        add("key-limit=%s", one_of("1 1 2 3 unlimited"));
+        add("key-limit=%s",
+            one_of(compare_is_on() && !model.has_trash ? "2 3 unlimited" : "1 1 2 3 unlimited"));
     if (chance(RATES, percent))
         add("%sdelivery-rate=%u/s", one_of(" key-"), 1u << below(7));
     if (chance(RATES, percent / 2))

@@ -289,6 +289,26 @@ recover_segment(void)
         play_new_line("recover %s", some_queue());
 }
 
+/* Restores or deletes the messages of some source. In version 1, it may raise the version instead. */
+static void
+use_trash(void)
+{
+    const struct object *source = trash_source(below(SERIAL_MAX));
+    if (compare_is_on())
+        return;
+    if (!model.has_trash && below(2) == 0)
+        play_new_line("upgrade");
+    if (source == NULL)
+        return;
+    if (below(5) == 0)
+        play_new_line("ctl trash delete --all --queue %s", source->name);
+    else if (is_ordinary(source) && below(4) != 0)
+        play_new_line("ctl trash restore --all --yes --queue %s", source->name);
+    else
+        play_new_line("ctl trash restore --all --yes --queue %s --to %s", source->name,
+                      some_plain_queue());
+}
+
 static void
 change_shortage(void)
 {
@@ -371,6 +391,7 @@ static const struct {
     {change_job, JOBS, 6, 0},
     {pause_or_resume, PAUSES, 2, 1},
     {run_task, TASKS, 8, 0},
+    {use_trash, TASKS, 5, 0},
     {begin_purge, PURGES, 3, 0},
     {remove_messages, PURGES, 3, 0},
     {ask_and_answer, PURGES, 2, 0},
@@ -456,6 +477,9 @@ static void
 start_node(void)
 {
     add(compare_is_on() ? "node compare" : "node");
+    /* The plain run of a comparison has the current version. */
+    if (below(compare_is_on() ? 2 : 8) == 0)
+        add("version=1");
     if (draw.has[PAGING])
         add("resident=%u segment=%u", (draw.size + 256) << below(6) >> 1,
             (draw.size + 256) << below(5));

@@ -48,6 +48,39 @@ is_selected(const struct line *l, const struct copy *c)
     return filter_selects(filter_of(l), c);
 }
 
+bool
+commands_select(const struct copy *c)
+{
+    return is_selected(model.line, c);
+}
+
+static bool
+is_purge(const struct line *l)
+{
+    return line_is(l, "purge") || line_is(l, "msg purge") || line_is(l, "dlq purge");
+}
+
+static bool
+is_final_purge(const struct line *l)
+{
+    return is_purge(l) && filter_of(l)[0] != '\0' && filter_of(l)[0] != 'o';
+}
+
+bool
+commands_purge_to_trash(void)
+{
+    return is_purge(model.line) && !is_final_purge(model.line);
+}
+
+bool
+commands_erase(const struct copy *c)
+{
+    if (!is_final_purge(model.line) || !commands_select(c))
+        return false;
+    const struct object *q = queue_of(model.line);
+    return c->queue == q || (line_is(model.line, "dlq purge") && c->queue == q->dead_letter_queue);
+}
+
 /* Returns true if the line redrives dead letters itself, possibly beside a running task. */
 static bool
 redrives_without_task(const struct line *l)
@@ -313,6 +346,9 @@ task_started_by(const struct line *l)
 {
     if (model.result->holder[0] != '\0')
         return &object_named(model.result->holder)->tasks[DO_RETURN];
+    if (line_is(l, "trash restore"))
+        return &(line_has(l, "--to") ? object_named(line_text(l, "--to")) : queue_of(l))
+                    ->tasks[DO_RESTORE];
     if (line_is(l, "move") || line_is(l, "msg move"))
         return &queue_of(l)->tasks[DO_MOVE];
     bool is_redrive = (line_is(l, "dlq redrive") || line_is(l, "redrive")) &&
@@ -405,6 +441,8 @@ commands_begin(const struct line *l)
         start_task(q, DO_PROMOTE, NULL);
     } else if (line_is(l, "msg promote") || line_is(l, "job reschedule")) {
         mark_pending(l, q, TO_RESCHEDULE, false);
+    } else if (line_is(l, "trash restore")) {
+        trash_begin_restore(l);
     } else if (line_is(l, "replay start")) {
         start_replay(l, q);
     } else if (line_is(l, "consumer end") || line_is(l, "fence") || line_is(l, "migrate")) {
@@ -452,17 +490,18 @@ keep_surplus(struct object *q)
 void
 commands_end(const struct line *l)
 {
-    bool is_purge = line_is(l, "purge") || line_is(l, "msg purge") || line_is(l, "dlq purge");
     uint64_t count = model.result->count;
     REQUIRE(model.awaited_task == NULL, "Honest", "a task has started beside one of the same kind");
-    REQUIRE(!is_purge || model.deleted_min <= line_number(l, "--count", NEVER), "Excused",
+    REQUIRE(!is_purge(l) || model.deleted_min <= line_number(l, "--count", NEVER), "Excused",
             "a purge has deleted more messages than its count");
     if (line_is(l, "purge") && model.result->status != RESULT_DONE)
         REQUIRE(model.deleted_min == 0 || !queue_of(l)->exists, "Excused",
                 "a failed purge has deleted messages of %s, which still exists", queue_of(l)->name);
-    else if (is_purge && count != NEVER)
+    else if (is_purge(l) && count != NEVER)
         REQUIRE(count >= model.deleted_min && (l->by != BY_OPERATOR || count <= model.deleted_max),
                 "Honest", "the purge has deleted another number of messages than it reports");
+    if (line_is(l, "trash delete") && model.result->status == RESULT_DONE)
+        trash_end_deletion();
     /* Only a purge that has waited in full can have found the forwarding still flowing. */
     if (line_is(l, "purge") && model.now_ms >= model.line_ms + PURGE_WAIT_MS)
         EACH_COPY (c, queue_of(l))
@@ -513,6 +552,8 @@ commands_see_task_end(struct object *q, const struct observation *o)
             "a task of %s has left %u messages and reports fewer", q->name, left);
     REQUIRE(!o->is_finished || task->count >= task->count_min, "Owed",
             "a replay to %s has skipped messages", q->name);
+    if (o->task == DO_RESTORE)
+        trash_see_restore_end(q, o);
     *task = (struct task){0};
     if (task == model.awaited_task)
         commands_begin(model.line);

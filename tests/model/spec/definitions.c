@@ -50,6 +50,7 @@ static const struct {
     [DEFAULT_DURABILITY] = {"default-durability", NULL, 1, 2, false},
     [ARCHIVE_DAYS] = {"archive-days", NULL, DAY_MS, 7 * DAY_MS, false},
     [ARCHIVE_MAX_BYTES] = {"archive-max-bytes", NULL, 1, UNLIMITED, false},
+    [EXPECT_DROPS] = {"expect-drops", NULL, 1, OTHER_WORD, false},
 };
 
 /* --- Access keys --- */
@@ -131,7 +132,7 @@ parse_value(enum setting id, const char *text)
 {
     static const char *const words[] = {"unlimited", "auto",    "discard", "drop-head",
                                         "delivery",  "ordered", "limit",   "single-active",
-                                        "key",       "quorum",  "fair"};
+                                        "key",       "quorum",  "fair",    "yes"};
     uint64_t number = strtoull(text, NULL, 10);
     if (text[0] >= '0' && text[0] <= '9')
         return number == 0 && SETTING_TABLE[id].zero_is_unlimited
@@ -763,6 +764,12 @@ definitions_see_deletion(struct object *o)
     o->exists = false;
     EACH_IN (consumer, model.consumers)
         consumer->has_lost_queue |= consumer->queue == o && consumer->started_ms < model.line_ms;
+    /* The messages of a cancelled import are still in their backup. */
+    unsigned causes =
+        (o->may_end || (o->owner != NULL && o->owner->may_end) ? BIT_OF(BIN_DELETED) : 0) |
+        (ends_itself ? BIT_OF(BIN_ENDED) : 0);
+    EACH_COPY (c, o)
+        trash_owe(c, o->is_copy && o->may_end && line_is(model.line, "restore") ? 0 : causes);
     while (o->copies != NULL) /* Their deliveries may still arrive. */
         remove_copy(o->copies);
     for (struct copy *c = model.owed; c != NULL; c = c->next) /* The publish may have come later. */

@@ -449,7 +449,7 @@ see_settlement(struct copy *c, const struct observation *o)
         if (o->settlement == SETTLE_ACK && twin->id == c->id)
             twin->has_last_ack = twin == c;
     c->snooze_ms = o->delay_ms;
-    c->holds_queue = o->holds_queue;
+    c->holds_queue = o->holds_queue && model.has_trash; /* Version 1 ignores a hold. */
     c->is_unordered |= line_has(model.line, "elsewhere");
     if (o->settlement != SETTLE_EXTEND)
         return;
@@ -613,6 +613,14 @@ see_return(struct copy *c, const struct observation *o)
 
 enum fate { NOT_FAILED, KEPT, DELETED, SENT_TO_QUEUE };
 
+static bool
+may_be_exhausted(const struct copy *c)
+{
+    uint64_t limit = c->queue->settings[MAX_DELIVERIES];
+    return limit == AUTO ? c->attempts_max >= AUTO_FAILURES || c->losses >= AUTO_LOSSES
+                         : c->attempts_max >= limit;
+}
+
 static enum fate
 fate_of(struct copy *c)
 {
@@ -622,8 +630,7 @@ fate_of(struct copy *c)
              action = q->settings[is_rejected ? ON_REJECT : ON_EXHAUSTED];
     if (c->state == IN_FLIGHT)
         end_delivery(c);
-    if (!is_rejected && (limit == AUTO ? c->attempts_max < AUTO_FAILURES && c->losses < AUTO_LOSSES
-                                       : c->attempts_max < limit))
+    if (!is_rejected && !may_be_exhausted(c))
         return NOT_FAILED;
     if (action == DISCARD || c->content.is_volatile)
         return DELETED;
@@ -888,6 +895,9 @@ count_deletion(const struct copy *c)
             older->promises |= older->marks & TO_DELETE;
     model.deleted_min += !by_earlier;
     model.deleted_max += by_line;
+    bool is_final = by_line && !commands_purge_to_trash();
+    trash_owe(c, (is_final ? BIT_OF(BIN_NONE) : 0) |
+                     (by_earlier || !is_final ? BIT_OF(BIN_PURGED) : 0));
     return by_line || by_earlier;
 }
 
@@ -908,6 +918,28 @@ may_be_discarded(struct copy *c)
         return false;
     c->settlements &= ~(1u << SETTLE_REJECT);
     return fate_of(c) == DELETED;
+}
+
+/* Returns the causes with which a message that was discarded for a valid reason may enter the trash. */
+static unsigned
+discard_causes(const struct copy *c)
+{
+    bool may_overflow = c->state == WAITING && c->queue->settings[ON_OVERFLOW] == DROP_HEAD;
+    return (HAS_SENT(c, SETTLE_REJECT) ? BIT_OF(BIN_REJECTED) : 0) |
+           (may_be_exhausted(c) ? BIT_OF(BIN_EXHAUSTED) : 0) |
+           (may_overflow ? BIT_OF(BIN_OVERFLOWED) : 0);
+}
+
+/* A publish that reuses the id of an expired job does not read that job if it is on disk. */
+static unsigned
+expiry_causes(const struct copy *c)
+{
+    bool is_replaced = false;
+    for (const struct copy *owed = model.owed; owed != NULL; owed = owed->next)
+        is_replaced |= owed->queue == c->queue && owed->cause == PUBLISHED && c->content.job != 0 &&
+                       owed->content.job == c->content.job;
+    bool may_be_on_disk = model.has_paging || model.has_memory_limit;
+    return BIT_OF(BIN_EXPIRED) | (is_replaced && may_be_on_disk ? BIT_OF(BIN_NONE) : 0);
 }
 
 static void
@@ -939,6 +971,10 @@ see_departure(struct copy *c, const struct observation *o)
         is_excused = c->content.is_volatile && model.leader_ms >= model.line_ms;
     REQUIRE(is_excused, "Excused", "message %u has left %s without a reason (removal %d)",
             SERIAL(c), q->name, o->removal);
+    trash_owe(c, o->removal == LEFT_DISCARDED    ? discard_causes(c)
+                 : o->removal == LEFT_EXPIRED    ? expiry_causes(c)
+                 : o->removal == LEFT_UNROUTABLE ? BIT_OF(BIN_UNROUTABLE)
+                                                 : 0);
     EACH_COPY (twin, q) /* The model does not know which of two restored copies has stayed. */
         if (o->removal == LEFT_MERGED && twin->first_id == c->first_id &&
             line_is(model.line, "restore"))

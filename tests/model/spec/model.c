@@ -106,6 +106,7 @@ change_leader(void)
 static void
 start_cluster(const struct line *l)
 {
+    model.has_trash = line_number(l, "version", 2) >= 2;
     model.has_small_disk = line_has(l, "disk");
     model.latency_ms = line_number(l, "latency", 0);
     model.receive_ms = line_has(l, "read") ? SLOW_RECEIVE_MS : RECEIVE_MS;
@@ -159,6 +160,8 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
         start_cluster(l);
     } else if (line_is(l, "credit")) {
         model.consumers[l->client].prefetch = (unsigned)line_number(l, "prefetch", 1);
+    } else if (line_is(l, "upgrade")) {
+        model.has_trash = true;
     } else if (line_is(l, "expand")) {
         model.prefetch_max_bytes = UNLIMITED;
     } else if (line_is(l, "shortage")) {
@@ -214,6 +217,10 @@ model_observe(const struct observation *o)
     if (o->type == SAW_DEFINITION) {
         definitions_unbind_key(o);
         policies_follow(object_named(o->queue));
+        return;
+    }
+    if (o->bin != 0 || o->type == SAW_BIN_END) {
+        trash_observe(o);
         return;
     }
     if (o->type == SAW_CONSUMER_END) {
@@ -289,6 +296,7 @@ model_end_line(uint64_t now_ms)
                 "a presettled message of %s has not reached its consumer", q->name);
         REQUIRE(q->replaced_id == 0, "Owed", "no copy has replaced a dead letter of %s", q->name);
     }
+    trash_end_line();
     commands_skip_lags();
     if (line_is(l, "wait"))
         return;

@@ -579,11 +579,29 @@ is_duplicate(const struct script_message *m, const struct object *target, const 
             (target->settings[DEDUP_SCOPE] != PER_KEY || id->key == m->key));
 }
 
+/* The trash keeps a persistent message that the default or a direct exchange cannot route, unless it
+ * lacks the space. */
+static void
+keep_unroutable(const struct content *c, struct object *target, bool is_certain)
+{
+    uint32_t visited = 0;
+    bool is_default = !script_is_topic(target->name);
+    if (c->m->by != BY_AMQP091 || c->m->durability != 2 ||
+        (!is_default && (!target->exists || strcmp(target->type, "direct") != 0)) ||
+        destinations(target, c, c->m->route, &visited) != 0)
+        return;
+    const struct copy unrouted = {.queue = is_default ? object_named("amq.default") : target,
+                                  .content = *c};
+    bool may_miss = !is_certain || model.has_shortage || model.has_memory_limit;
+    trash_owe(&unrouted, BIT_OF(BIN_UNROUTABLE) | (may_miss ? BIT_OF(BIN_NONE) : 0));
+}
+
 static void
 distribute_published(const struct script_message *m, struct object *target, bool is_certain)
 {
     const struct content c = content_of(m, target);
     distribute(target, &c, m->route, delay_of(m), is_certain);
+    keep_unroutable(&c, target, is_certain);
 }
 
 static void
@@ -638,16 +656,23 @@ publish_see_deletion(struct object *q)
 {
     const struct line *l = model.line;
     bool is_routed = line_is(l, "publish") && l->words[1][0] == 'x';
-    unsigned first = is_routed ? (unsigned)line_number(l, "first", 0) : 0;
-    unsigned end = is_routed ? first + (unsigned)line_number(l, "count", 1) : 0;
+    unsigned first = line_is(l, "publish") ? (unsigned)line_number(l, "first", 0) : 0;
+    unsigned end = line_is(l, "publish") ? first + (unsigned)line_number(l, "count", 1) : 0;
     EACH_ARCHIVED (a) /* A message is not part of a lag until its topic has accepted it. */
         if (line_is(l, "publish") && a->line_ms == model.line_ms && is_published(&a->content) &&
             is_awaited[a->content.m->serial] && a->content.m->result_ms >= model.now_ms)
             a->owed &= ~q->bit;
     definitions_see_deletion(q);
-    for (unsigned i = first; i < end; i++)
-        if (is_awaited[i])
-            distribute_published(script_message(i), object_named(l->words[1]), false);
+    for (unsigned i = first; i < end; i++) {
+        struct object *target = object_named(l->words[1]);
+        if (!is_awaited[i])
+            continue;
+        const struct content c = content_of(script_message(i), target);
+        if (is_routed)
+            distribute_published(c.m, target, false);
+        else
+            keep_unroutable(&c, target, false);
+    }
 }
 
 static bool

@@ -17,6 +17,7 @@
 
 #define MIN_OF(a, b) ((a) < (b) ? (a) : (b))
 #define MAX_OF(a, b) ((a) > (b) ? (a) : (b))
+#define BIT_OF(n)    (1u << (n))
 
 /* The settings that decide what happens to a message. Durations are in milliseconds. */
 enum setting {
@@ -54,6 +55,7 @@ enum setting {
     DEFAULT_DURABILITY,
     ARCHIVE_DAYS,
     ARCHIVE_MAX_BYTES,
+    EXPECT_DROPS,
     SETTINGS
 };
 
@@ -69,7 +71,8 @@ enum setting {
 #define PER_KEY       WORD(8)
 #define QUORUM        WORD(9)
 #define FAIR          WORD(10)
-#define OTHER_WORD    WORD(11)
+#define YES           WORD(11)
+#define OTHER_WORD    WORD(12)
 
 enum permission { MAY_PUBLISH = 1, MAY_CONSUME = 2, MAY_MANAGE = 4, MAY_ADMIN = 8 };
 
@@ -211,11 +214,12 @@ struct copy {
 
 struct task {
     bool is_running;
-    bool is_answer;       /* It may take only the messages that a question has counted. */
-    bool takes_lag;       /* As an answer, it may also take those that were in the lag. */
-    struct object *other; /* The target of a move or return, or the topic of a replay. */
-    uint64_t count;       /* The messages that a replay or move has passed on. */
-    uint64_t count_min;   /* The messages that a replay must deliver. */
+    bool is_answer; /* It may take only the messages that a question has counted. */
+    bool takes_lag; /* As an answer, it may also take those that were in the lag. */
+    struct object
+        *other;          /* The target of a move or return, or the source of a replay or restore. */
+    uint64_t count;      /* The messages that a replay or move has passed on. */
+    uint64_t count_min;  /* The messages that a replay must deliver. */
     uint64_t started_ms; /* The end of the line that has started a move, or UNLIMITED until then. */
     uint64_t count_max;  /* The --count of a move or return, or 0. */
     char filter[2 * NAME_BYTES]; /* The --filter of a move or return, or empty. */
@@ -390,6 +394,7 @@ extern struct model {
     uint64_t leader_ms;          /* The time of the last leader change. */
     /* Until this time, a command or a revocation may end consumers and leases. */
     uint64_t disrupted_until_ms;
+    bool has_trash; /* The format version is at least 2. */
     bool has_migrated;
     bool is_restored; /* A migration has made new copies, which earlier handles do not name. */
 } model;
@@ -585,6 +590,12 @@ void commands_begin(const struct line *l);
 bool may_be_purging(const struct object *q);
 /* Returns true if the current line is a command that deletes messages such as this one. */
 bool commands_delete(const struct copy *c);
+/* Returns true if the current line's id or filter selects the message. */
+bool commands_select(const struct copy *c);
+/* Returns true if the current line is a purge whose messages enter the trash. */
+bool commands_purge_to_trash(void);
+/* Returns true if the current line is a final purge that selects c, which is in the trash. */
+bool commands_erase(const struct copy *c);
 /* Returns the marks of a new dead letter of q. A redrive includes those up to the last millisecond
  * of its line. */
 unsigned commands_mark_dead_letter(const struct object *q);
@@ -614,6 +625,20 @@ void question_end_line(const struct line *l);
 void question_see_death(struct copy *c);
 void question_see_deletion(const struct object *q);
 void question_see_leader_change(void);
+
+/* --- trash.c --- */
+
+/* Records that c leaves its queue or exchange for one of these causes, which has BIT_OF() each enum
+ * bin_cause. The message must then enter the trash, unless a rule or BIN_NONE makes the removal final. */
+void trash_owe(const struct copy *c, unsigned causes);
+void trash_observe(const struct observation *o);
+void trash_end_line(void);
+void trash_begin_restore(const struct line *l);
+void trash_see_restore_end(const struct object *q, const struct observation *o);
+/* Fails the run if the trash still has a message that the current line must have deleted. */
+void trash_end_deletion(void);
+/* Returns the source of the message in the trash that any number chooses, or NULL if it is empty. */
+const struct object *trash_source(unsigned choice);
 
 /* --- progress.c --- */
 

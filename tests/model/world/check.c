@@ -197,7 +197,7 @@ delete_all(void)
 static void
 check_empty(const struct state *s)
 {
-    EACH_QUEUE (q, s)
+    QUEUE_AND_BIN_FOREACH (q, s)
         fail_run("Bounded", "%s cannot be deleted", q->name);
     for (enum account_counter counter = 0; counter < ACCOUNT_COUNTERS; counter++)
         if (s->accounts.sum.bytes[counter] != 0)
@@ -211,10 +211,12 @@ check_empty(const struct state *s)
 void
 world_finish(void)
 {
+    struct result result;
     leader_begin_snapshot();
     leader_step_snapshot(UINT32_MAX);
     observer_mute(true);
     delete_all();
+    (void)node_command(NULL, (const char *[]){"trash", "delete", "--all", NULL}, &result);
     (void)world_run(world_now_ms() + CLEANUP_MS, NULL, NULL);
     world_flush();
     check_empty(world->leader);

@@ -47,6 +47,7 @@ struct world_limits world_limits;
 static struct broker_options options;
 static uint64_t now_ms = START_MS;
 static uint64_t latency_ms, work_divisor, disk_bytes;
+static uint32_t format_version;
 static bool is_ample;
 static bool has_input;      /* True if the gateway may have a request that the leader lacks. */
 static bool has_output;     /* True if the last iteration was not idle. */
@@ -85,6 +86,22 @@ cluster_expand(void)
         world->broker->memory.budget_bytes = EXPANDED_BYTES;
     if (disk_bytes != 0)
         disk_bytes = EXPANDED_BYTES;
+}
+
+uint32_t
+cluster_format_version(void)
+{
+    return format_version;
+}
+
+bool
+cluster_upgrade(void)
+{
+    uint64_t batch;
+    format_version = FORMAT_VERSION_CURRENT;
+    enum status st = broker_raise_format_version(world->broker, format_version, &batch);
+    cluster_commit();
+    return st == ST_OK;
 }
 
 bool
@@ -369,7 +386,8 @@ report_disk_space(void)
     due_ms = now_ms + 1000;
     epoch_ms = s->epoch_floor_ms;
     uint64_t used_bytes = archive_manifest_bytes(s) + backlog_file_bytes(s);
-    const struct disk_space space = {(int64_t)disk_bytes - (int64_t)used_bytes, disk_bytes / 8};
+    int64_t free_bytes = (int64_t)disk_bytes - (int64_t)used_bytes;
+    const struct disk_space space = {free_bytes, disk_bytes / 8, free_bytes, disk_bytes / 8};
     broker_set_free_space(world->broker, STORE_ARCHIVE, space);
     broker_set_free_space(world->broker, STORE_BACKLOG, space);
 }
@@ -477,8 +495,8 @@ cluster_create(void)
 static enum status
 read_zone_cb(const char *name, struct bytes *out)
 {
-    static const uint8_t block[54] = {
-        'T', 'Z', 'i', 'f', '2', [39] = 1, [43] = 4, [46] = 14, 16, [50] = 'C', 'E', 'T'};
+    static const uint8_t block[54] = {'T',      'Z',       'i', 'f',        '2', [39] = 1,
+                                      [43] = 4, [46] = 14, 16,  [50] = 'C', 'E', 'T'};
     (void)name;
     bytes_put(out, block, sizeof block);
     bytes_put(out, block, sizeof block);
@@ -497,6 +515,7 @@ world_start(const struct line *node)
         .segment_bytes = (uint32_t)line_number(node, "segment", 0),
         .read_zone_cb = read_zone_cb,
     };
+    format_version = (uint32_t)line_number(node, "version", FORMAT_VERSION_CURRENT);
     latency_ms = line_number(node, "latency", 0);
     disk_bytes = line_number(node, "disk", 0);
     is_ample = line_has(node, "ample");

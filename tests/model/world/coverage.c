@@ -25,7 +25,6 @@ static const struct exemption {
     const char *name;
     const char *reason;
 } EXEMPTIONS[] = {
-    {RECORDS, "format-version", "There is only one format version."},
     {RECORDS, "time-offset", "The replica writes it. The simulator varies the clocks."},
     {RECORDS, "access-used", "The replica writes it, and it changes no queue."},
 };

@@ -7,6 +7,7 @@
 #include "broker/segments.h"
 #include "gateway/leader.h"
 #include "queue/backlog/backlog.h"
+#include "queue/trash/trash.h"
 #include "tests/model/clients/clients.h"
 #include "tests/model/world/world.h"
 
@@ -84,6 +85,12 @@ void cluster_commit(void);
 
 /* Restarts the clients' node. The leader learns only that the node has failed. */
 void cluster_crash_gateway(void);
+
+/* Returns the format version with which a new cluster starts. */
+uint32_t cluster_format_version(void);
+
+/* Runs the line `upgrade`. Returns false if the cluster already has the current format version. */
+bool cluster_upgrade(void);
 
 /* Discards the uncommitted entries. */
 void cluster_drop_log(void);
@@ -222,7 +229,7 @@ struct change {
     struct listed before, after; /* An id of 0 stands for no message. */
 };
 
-/* Writes the name that scripts use for a queue or topic. */
+/* Writes the name that scripts use for a queue or topic, or for the source of a bin. */
 void script_name_of(const struct queue *q, char ret_name[NAME_BYTES]);
 
 /* Returns a change of q at the current time. `before` and `after` may be NULL. */

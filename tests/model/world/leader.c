@@ -84,6 +84,9 @@ leader_begin(void)
     uint64_t now_ms = cluster_next_ms();
     connect_states();
     entry_begin(&entry, world->leader->format_version, now_ms);
+    if (world->leader->format_version < cluster_format_version() && world->lead_count == 0)
+        entry_add(&entry, &(struct record){.type = RECORD_FORMAT_VERSION,
+                                           .format_version = cluster_format_version()});
     entry_add(&entry, &epoch);
     world->last_index = world->leader->applied + 1;
     state_apply(world->leader, world->last_index, slice_of(entry.data, entry.size));

@@ -77,7 +77,7 @@ listed_of(const struct message *m)
 void
 list_segment(const struct backlog_segment *g, struct bytes *out)
 {
-    const struct bytes *all = &files_get(STORE_BACKLOG, g->queue, g->id)->listed;
+    const struct bytes *all = &files_get(STORE_BACKLOG, backlog_file_queue(g), g->id)->listed;
     for (uint32_t i = 0; i < LENGTH(struct listed, all); i++)
         if (backlog_has_message(g, i))
             APPEND(out, &ITEMS(struct listed, all)[i]);

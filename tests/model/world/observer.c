@@ -148,7 +148,7 @@ add_departure(const struct queue *q,
     struct change c = change_of(SAW_DEPARTURE, q, m, NULL);
     c.observation.removal = removal_of(reason);
     c.observation.death = death_of(to != NULL ? to->outcome_dead_reason : 0);
-    if (to != NULL && to->state != MESSAGE_NONE)
+    if (to != NULL && to->state != MESSAGE_NONE && to->queue->bin == NULL)
         (void)snprintf(c.observation.target, NAME_BYTES, "%.*s", NAME_BYTES - 1, to->queue->name);
     add(c);
 }
@@ -161,7 +161,8 @@ add_arrival(const struct queue *q, const struct listed *m, bool is_replayed)
     c.observation.is_volatile = m->is_volatile;
     c.observation.needs_sync = m->needs_sync;
     add(c);
-    coverage_count_settings(q);
+    if (q->bin == NULL)
+        coverage_count_settings(q);
 }
 
 void
@@ -219,8 +220,10 @@ __wrap_successor_publish(struct broker *b, struct message *m, struct successor *
 }
 
 void
-__wrap_queue_delete(struct state *s, struct queue *q)
+__wrap_queue_delete(struct state *s, struct queue *q, enum trash_cause cause)
 {
+    uint64_t first_bin = s->trash.next_number;
+    struct bytes taken = {0};
     bool was_muted = is_muted;
     if (is_leader(s) && !is_muted) {
         add(change_of(SAW_DELETION, q, NULL, NULL));
@@ -228,8 +231,15 @@ __wrap_queue_delete(struct state *s, struct queue *q)
         has_volatile = has_volatile || q->counts.messages > q->counts.durable;
     }
     is_muted = true;
-    __real_queue_delete(s, q);
+    __real_queue_delete(s, q, cause);
     is_muted = was_muted;
+    for (const struct queue *bin = trash_bin_from(s, first_bin); bin != NULL && is_leader(s);
+         bin = trash_bin_after(bin)) {
+        list_queue(bin, &taken);
+        EACH (struct listed, m, &taken)
+            add_arrival(bin, m, false);
+        bytes_fini(&taken);
+    }
 }
 
 static void
@@ -294,6 +304,7 @@ __wrap_task_set(struct state *s, struct queue *q, const struct queue_task *task)
                           : task->kind == TASK_REDRIVE ? DO_REDRIVE
                           : task->kind == TASK_MOVE    ? DO_MOVE
                           : task->kind == TASK_PROMOTE ? DO_PROMOTE
+                          : task->kind == TASK_RESTORE ? DO_RESTORE
                           : task->kind == TASK_REPLAY  ? DO_REPLAY
                                                        : TASK_TYPES;
     if (is_leader(s) && task->state != TASK_RUNNING && type != TASK_TYPES) {
@@ -373,9 +384,9 @@ __wrap_backlog_page_out(struct state *s, struct queue *q, struct record_page_out
 }
 
 static struct listed
-paged_out(const struct queue *q, uint64_t segment, uint32_t number)
+paged_out(const struct queue *q, uint64_t file_queue, uint64_t segment, uint32_t number)
 {
-    const struct bytes *all = &files_get(STORE_BACKLOG, q->number, segment)->listed;
+    const struct bytes *all = &files_get(STORE_BACKLOG, file_queue, segment)->listed;
     if (number >= LENGTH(struct listed, all))
         fail_run("Observed", "a segment of %s has a message that was never paged out", q->name);
     return ITEMS(struct listed, all)[number];
@@ -437,12 +448,13 @@ __wrap_backlog_page_in(struct state *s,
     struct stored_message stored;
     struct slice rest = page->messages;
     size_t next = 0;
+    uint64_t file_queue = backlog_file_queue(backlog_find(q, page->segment));
     bytes_clear(&paged_in);
     __real_backlog_page_in(s, q, page, resident_cb, ctx);
     if (is_leader(s))
         note_page_in(q);
     while (is_leader(s) && stored_message_next(&rest, page->segment, &stored) == ST_OK) {
-        const struct listed was = paged_out(q, page->segment, stored.number);
+        const struct listed was = paged_out(q, file_queue, page->segment, stored.number);
         const struct message *m = next < LENGTH(struct message *, &paged_in)
                                       ? ITEMS(struct message *, &paged_in)[next]
                                       : NULL;
@@ -464,6 +476,14 @@ __wrap_backlog_drop(struct state *s, struct queue *q, struct slice ids, enum rem
     __real_backlog_drop(s, q, ids, reason);
     EACH (struct listed, m, &dropped)
         add_departure(q, m, &counted, NULL);
+    for (size_t at = 0; is_leader(s) && at < ids.size; at += sizeof(uint64_t)) {
+        const struct backlog_segment *g = backlog_find_file(s, q->number, get_u64(ids.data + at));
+        bytes_clear(&dropped);
+        if (g != NULL)
+            list_segment(g, &dropped);
+        EACH (struct listed, m, &dropped)
+            add_arrival(state_queue(s, g->queue), m, false);
+    }
     bytes_fini(&dropped);
 }
 
@@ -476,7 +496,8 @@ __wrap_backlog_delete_message(struct state *s,
                               const struct backlog_counts *counts)
 {
     if (is_leader(s)) {
-        const struct listed m = paged_out(q, segment, number);
+        const struct listed m =
+            paged_out(q, backlog_file_queue(backlog_find(q, segment)), segment, number);
         add_departure(q, &m, &counted, NULL);
     }
     __real_backlog_delete_message(s, q, segment, number, counts);

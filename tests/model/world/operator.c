@@ -345,6 +345,8 @@ world_operate(const struct line *l, struct result *ret_result)
     } else if (line_is(l, "expand")) {
         cluster_expand();
         ret_result->status = RESULT_DONE;
+    } else if (line_is(l, "upgrade")) {
+        ret_result->status = cluster_upgrade() ? RESULT_DONE : RESULT_SKIPPED;
     } else if (line_is(l, "snapshot")) {
         leader_begin_snapshot();
         ret_result->status = RESULT_DONE;

@@ -16,16 +16,23 @@ struct queue_view {
     uint64_t departures[REMOVALS];
 };
 
-static struct bytes views;  /* Indexed by the number of the queue. */
+static struct bytes views;  /* Indexed by index_of(). */
 static struct bytes levels; /* A uint8_t for each copy, from copy 1. */
+
+/* Queues have the even indexes, and bins the odd ones. */
+static uint64_t
+index_of(uint64_t queue)
+{
+    return queue < BIN_FIRST_NUMBER ? 2 * queue : 2 * (queue - BIN_FIRST_NUMBER) + 1;
+}
 
 static struct queue_view *
 view_of(uint64_t queue)
 {
     static const struct queue_view empty;
-    while (LENGTH(struct queue_view, &views) <= queue)
+    while (LENGTH(struct queue_view, &views) <= index_of(queue))
         APPEND(&views, &empty);
-    return &ITEMS(struct queue_view, &views)[queue];
+    return &ITEMS(struct queue_view, &views)[index_of(queue)];
 }
 
 /* Records the level of a new copy, and returns its number. */
@@ -103,9 +110,27 @@ change_type(const struct listed *before, const struct listed *after)
 void
 script_name_of(const struct queue *q, char ret_name[NAME_BYTES])
 {
-    const char *name = name_plain_text(q->name), *link = strstr(name, GLOBAL_SUBSCRIBER);
+    const char *name = name_plain_text(q->bin != NULL ? q->bin->source_name : q->name);
+    const char *link = strstr(name, GLOBAL_SUBSCRIBER);
     name = link != NULL ? link + strlen(GLOBAL_SUBSCRIBER) : name;
     (void)snprintf(ret_name, NAME_BYTES, "%.*s", (int)strcspn(name, link != NULL ? "." : ""), name);
+}
+
+static enum bin_cause
+cause_of(const struct bin *bin)
+{
+    static const enum bin_cause causes[TRASH_CAUSES] = {
+        [TRASH_FINAL] = BIN_NONE,
+        [TRASH_REJECTED] = BIN_REJECTED,
+        [TRASH_EXHAUSTED] = BIN_EXHAUSTED,
+        [TRASH_EXPIRED] = BIN_EXPIRED,
+        [TRASH_OVERFLOWED] = BIN_OVERFLOWED,
+        [TRASH_UNROUTABLE] = BIN_UNROUTABLE,
+        [TRASH_PURGED] = BIN_PURGED,
+        [TRASH_DELETED] = BIN_DELETED,
+        [TRASH_ENDED] = BIN_ENDED,
+    };
+    return causes[bin != NULL ? bin->cause : TRASH_FINAL];
 }
 
 struct change
@@ -127,6 +152,8 @@ change_of(enum observation_type type,
                         .expires_ms = queue_deadline_ms(q, m->state == LISTED_DEAD, m->clocks),
                         .forwarding = m->forwarding,
                         .publication = forwarding_number_of(&m->uuid),
+                        .bin = q->bin != NULL ? q->number : 0,
+                        .cause = cause_of(q->bin),
                         .death = DIED_OTHERWISE,
                         .is_dead = m->state == LISTED_DEAD},
         .queue = q->number,
@@ -153,6 +180,13 @@ view_apply(struct change *c)
     if (o->type == SAW_DELETION)
         bytes_fini(&v->messages);
     cluster_note_progress();
+    if (o->bin != 0 && o->type != SAW_ARRIVAL && o->type != SAW_DEPARTURE &&
+        o->type != SAW_DELETION)
+        fail_run("Faithful", "a bin of %s has changed message %u", o->queue, o->serial);
+    if (o->bin != 0)
+        o->type = o->type == SAW_ARRIVAL     ? SAW_BIN_ENTRY
+                  : o->type == SAW_DEPARTURE ? SAW_BIN_EXIT
+                                             : SAW_BIN_END;
     /* The model does not know the temporary queues, which must stay empty. */
     if (o->queue[0] != '_' || script_is_holding(o->queue) || o->type != SAW_DELETION)
         observe(o);
@@ -177,7 +211,7 @@ read_ledgers(const struct queue *q, uint64_t ret_departures[REMOVALS])
 void
 view_adopt_ledgers(void)
 {
-    EACH_QUEUE (q, world->leader)
+    QUEUE_AND_BIN_FOREACH (q, world->leader)
         read_ledgers(q, view_of(q->number)->departures);
 }
 
@@ -242,11 +276,13 @@ view_migrate(const struct state *source)
     (void)view_of(source->next_queue);
     struct bytes old_views = views;
     views = (struct bytes){0};
+    observe(
+        &(struct observation){.type = SAW_BIN_END, .at_ms = broker_cluster_time_ms(world->broker)});
     EACH_QUEUE (old, source) {
         const struct queue *q = state_queue_by_name(world->leader, slice_from_text(old->name));
         if (q == NULL)
             fail_run("Owed", "the migration has omitted %s", old->name);
-        migrate_queue(q, &ITEMS(struct queue_view, &old_views)[old->number].messages);
+        migrate_queue(q, &ITEMS(struct queue_view, &old_views)[index_of(old->number)].messages);
     }
     EACH (struct queue_view, v, &old_views)
         bytes_fini(&v->messages);
@@ -279,14 +315,16 @@ view_check(void)
 {
     uint64_t departures[REMOVALS];
     const struct state *s = observer_is_waiting() ? world->follower : world->leader;
-    EACH_QUEUE (q, s) {
+    QUEUE_AND_BIN_FOREACH (q, s) {
         check_messages(q);
         read_ledgers(q, departures);
         if (s == world->leader &&
             memcmp(departures, view_of(q->number)->departures, sizeof departures) != 0)
             fail_run("Excused", "the ledger of %s differs from the departures", q->name);
     }
-    for (uint64_t number = 0; number < LENGTH(struct queue_view, &views); number++)
+    for (uint64_t i = 0; i < LENGTH(struct queue_view, &views); i++) {
+        uint64_t number = i / 2 + i % 2 * BIN_FIRST_NUMBER;
         if (view_of(number)->messages.size > 0 && state_queue(s, number) == NULL)
             fail_run("Observed", "a queue with messages has been deleted unobserved");
+    }
 }
