@@ -241,7 +241,7 @@ collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
     health[HEALTH_CLUSTER_CERTIFICATE_REFUSED] = n->is_cluster_cert_refused;
     health[HEALTH_SEGMENTS_MISSING] = archive->missing;
     health[HEALTH_SEGMENTS_LOST] = archive->lost;
-    health[HEALTH_BACKLOG_MISSING] = storage_status(n->replica, STORE_BACKLOG)->report.missing;
+    health[HEALTH_BACKLOG_MISSING] = storage_missing_from_queues(n->replica);
     /* Measure this node's clock against the majority of the clocks and not against
      * cluster time, which can itself be skewed. */
     struct replica_status status;

@@ -6,6 +6,7 @@
 #include "offline/data_archive.h"
 #include "offline/log_trial.h"
 #include "queue/backlog/backlog.h"
+#include "queue/trash/trash.h"
 #include "store/disk/dir.h"
 #include "store/listing.h"
 
@@ -50,8 +51,10 @@ report_file(const struct backlog_check *check,
         (void)snprintf(f.detail, sizeof f.detail, "%s; it holds statistics of queue '%s'", fault,
                        q->name);
     else
-        (void)snprintf(f.detail, sizeof f.detail, "%s; it holds %u message%s of queue '%s'", fault,
-                       backlog_message_count(g), plural(backlog_message_count(g)), q->name);
+        (void)snprintf(f.detail, sizeof f.detail, "%s; it holds %u message%s %s '%s'", fault,
+                       backlog_message_count(g), plural(backlog_message_count(g)),
+                       q->bin == NULL ? "of queue" : "in the trash of",
+                       q->bin == NULL ? q->name : q->bin->source_name);
     check->found_cb(check->ctx, &f);
 }
 
@@ -69,7 +72,8 @@ check_files(const struct backlog_check *check,
         const struct listed_segment *s = &listing->segments[i];
         const struct backlog_segment *g = backlog_find_file(state, s->name.queue, s->name.id);
         const struct queue *q = g == NULL ? NULL : state_queue(state, g->queue);
-        if (g == NULL || (check->entries == NULL && data_segment_is_absent(&files, s)))
+        if (g == NULL || (q->bin != NULL && check->ignores_trash) ||
+            (check->entries == NULL && data_segment_is_absent(&files, s)))
             continue;
         const char *fault = NULL;
         if (check->reads_files || files.size(files.ctx, s->name) < s->size_bytes ||
@@ -145,6 +149,7 @@ data_report_missing_backlog(const struct disk_options *disk)
         &(struct backlog_check){.dir = disk->dir,
                                 .snapshot_index = disk_entries_info(entries)->snapshot_index,
                                 .entries = is_applicable ? entries : NULL,
+                                .ignores_trash = true,
                                 .found_cb = print_cb});
     disk_entries_close(entries);
     if (missing > 0)

@@ -16,6 +16,7 @@ struct backlog_check {
      * files, because a log record may have removed their segments. */
     struct disk_entries *entries;
     bool reads_files; /* If false, only the sizes of the files are checked. */
+    bool ignores_trash;
     void (*found_cb)(void *ctx, const struct disk_finding *finding);
     void *ctx;
 };

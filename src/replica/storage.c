@@ -2,6 +2,7 @@
 #include "replica/storage.h"
 
 #include "base/mem.h"
+#include "base/minmax.h"
 #include "queue/backlog/backlog.h"
 #include "replica/internal.h"
 #include "store/frame.h"
@@ -456,6 +457,20 @@ const struct store_status *
 storage_status(const struct replica *r, enum store_kind kind)
 {
     return &r->stores[kind].status;
+}
+
+uint64_t
+storage_missing_from_queues(const struct replica *r)
+{
+    const struct store_status *status = storage_status(r, STORE_BACKLOG);
+    uint64_t named = 0;
+    for (size_t i = 0; i < status->report.missing && i < STORE_LOST_NAMES; i++) {
+        const struct backlog_segment *g =
+            backlog_find_file(r->state, status->missing[i].queue, status->missing[i].id);
+        named += g != NULL && g->queue < BIN_FIRST_NUMBER;
+    }
+    /* The store fetches the files of the trash last. */
+    return max_u64(named, excess_u64(status->report.missing, r->state->trash.segments));
 }
 
 bool

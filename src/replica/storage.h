@@ -36,6 +36,10 @@ struct replica;
  * while the store is inactive. The result is borrowed. */
 const struct store_status *storage_status(const struct replica *r, enum store_kind kind);
 
+/* Returns how many backlog files of queues this node has yet to fetch. Omits those of the trash. The
+ * result is a lower bound if more files are missing than the store's status can name. */
+uint64_t storage_missing_from_queues(const struct replica *r);
+
 /* Returns the given node's latest report on the condition of a store's files, or NULL if
  * there is no recent report. `node` can be a peer or this node. The result is borrowed. */
 const struct store_report *

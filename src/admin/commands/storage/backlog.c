@@ -95,7 +95,8 @@ put_queues(struct command *command, struct json_writer *w, const struct state *s
         bytes_printf(&command->text, "budget %" PRIu64 "\n", budget_bytes);
 }
 
-/* Writes one unreadable segment. Returns false if the segment has just been removed. */
+/* Writes one unreadable segment. Returns false if the segment has just been removed, or is in the
+ * trash, from which the leader drops it. */
 static bool
 put_unreadable(struct command *command,
                struct json_writer *w,
@@ -105,7 +106,7 @@ put_unreadable(struct command *command,
     const struct state *s = command_state(command);
     const struct backlog_segment *g = find_segment(s, name);
     char file[SEGMENT_FILE_BYTES];
-    if (g == NULL)
+    if (g == NULL || g->queue >= BIN_FIRST_NUMBER)
         return false;
     const char *queue = state_queue(s, g->queue)->name;
     segment_name_format(name, file);
