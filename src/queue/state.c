@@ -97,6 +97,7 @@ state_free(struct state *s)
     tenants_fini(s);
     events_free(s->events);
     heap_fini(&s->outcomes.victims);
+    bytes_fini(&s->outcomes.erasures);
     accounts_fini(&s->accounts);
     message_pool_fini(&s->pool);
     mem_free(s);

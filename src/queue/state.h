@@ -76,9 +76,10 @@ struct node_outcomes {
     uint64_t used_bytes;
     uint64_t budget_bytes;
     uint64_t last_serial;
-    uint64_t horizon_ms; /* The newest outcome of the queues that have lost all their outcomes. */
-    uint64_t entry_ms;   /* The timestamp of the log entry that is being applied or built. */
-    uint64_t clock_ms;   /* Leader only. The cluster time, for durability-0 messages. */
+    uint64_t horizon_ms;   /* The newest outcome of the queues that have lost all their outcomes. */
+    uint64_t entry_ms;     /* The timestamp of the log entry that is being applied or built. */
+    uint64_t clock_ms;     /* Leader only. The cluster time, for durability-0 messages. */
+    struct bytes erasures; /* The messages for outcomes_erase_noted(). */
 };
 
 /* The bins of the trash (queue/trash/trash.h). */

@@ -2,6 +2,7 @@
 #include "queue/message/bulk.h"
 
 #include "queue/message/message_history.h"
+#include "queue/message/outcomes.h"
 
 #include <assert.h>
 
@@ -68,6 +69,14 @@ queue_redrive(struct state *s, struct queue *q, const struct record_bulk *fields
 }
 
 void
+message_purge(struct state *s, struct message *m, enum removal_reason reason)
+{
+    if (reason == REMOVED_DELETED)
+        outcomes_note_erasure(s, m);
+    message_remove(s, m, reason);
+}
+
+void
 queue_purge(struct state *s, struct queue *q, const struct record_bulk *fields)
 {
     struct bulk_iterator bulk;
@@ -75,6 +84,6 @@ queue_purge(struct state *s, struct queue *q, const struct record_bulk *fields)
     uint32_t count = 0;
     bulk_begin(&bulk, q, fields);
     for (; (m = next_durable(&bulk)) != NULL; count++)
-        message_remove(s, m, fields->removal);
+        message_purge(s, m, fields->removal);
     assert(count == fields->count && "the purge record's count differs from the number of matches");
 }

@@ -43,4 +43,8 @@ queue_redrive(struct state *s, struct queue *q, const struct record_bulk *fields
 /* Applies a PURGE record, which removes the matching durable messages. */
 void queue_purge(struct state *s, struct queue *q, const struct record_bulk *fields);
 
+/* Works like message_remove() for a message that a PURGE record selects. If the purge is final, the
+ * message's outcomes lose their texts too (queue/message/outcomes.h). */
+void message_purge(struct state *s, struct message *m, enum removal_reason reason);
+
 #endif

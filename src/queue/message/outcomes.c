@@ -2,7 +2,7 @@
  * it from its end. A row refers to a text by its distance from the end, so rows can share a text,
  * and a chunk is encoded by omitting the free space in its middle.
  *
- * A text is freed only with its chunk. A chunk can be left without rows.
+ * A text is freed only with its chunk, so an erasure overwrites it. A chunk can be left without rows.
  *
  * A tombstone is a row whose message id is zero, and whose job id is a hash in hexadecimal. It hides
  * the older outcomes for that job id from outcomes_find_job(). All other readers skip it. */
@@ -20,20 +20,21 @@
 
 #include <assert.h>
 #include <endian.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define BUDGET_DIVISOR 32
 #ifndef BUDGET_MIN_BYTES /* The model test lowers it. */
 #define BUDGET_MIN_BYTES (256u << 10)
 #endif
-#define CHUNK_MIN_BYTES  192
-#define CHUNK_MAX_BYTES  4096
-#define MALLOC_BYTES     24 /* The allocator's overhead for each object. */
-#define TEXT_SIZE_BYTES  2
+#define CHUNK_MIN_BYTES 192
+#define CHUNK_MAX_BYTES 4096
+#define MALLOC_BYTES    24 /* The allocator's overhead for each object. */
+#define TEXT_SIZE_BYTES 2
 /* A new text is compared with those of this many preceding rows. */
-#define SHARING_ROWS     8
-#define FLAG_VOLATILE    0x80u
-#define FLAG_OTHER_ID    0x40u /* The row has a publisher's id, but is not the outcome of a job id. */
+#define SHARING_ROWS    8
+#define FLAG_VOLATILE   0x80u
+#define FLAG_OTHER_ID 0x40u /* The row has a publisher's id, but is not the outcome of a job id. */
 #define DEAD_REASON_MASK 0x3fu
 #define TOMBSTONE_BYTES  ((size_t)2 * JOB_HASH_BYTES)
 
@@ -585,6 +586,125 @@ outcomes_amend(struct queue *q, const struct uuid *id, enum outcome_text which, 
     (void)append(q, row, o.texts);
     enforce_limits(q);
     return true;
+}
+
+/* --- Erasure --- */
+
+#define ERASURES_MAX 65536
+
+/* Selects the rows that have this message id or hash of a job id, and are not newer than until_ms. */
+struct erasure {
+    struct uuid key;
+    uint64_t until_ms;
+};
+
+static int
+compare_erasures_cb(const void *a, const void *b)
+{
+    const struct erasure *x = a, *y = b;
+    int order = uuid_compare(&x->key, &y->key);
+    return order != 0 ? order : compare_u64(x->until_ms, y->until_ms);
+}
+
+static int
+compare_row_cb(const void *row, const void *erasure)
+{
+    const struct erasure *x = row, *y = erasure;
+    int order = uuid_compare(&x->key, &y->key);
+    return order != 0 ? order : x->until_ms > y->until_ms;
+}
+
+static void
+sort_erasures(struct bytes *list)
+{
+    qsort(list->data, list->size / sizeof(struct erasure), sizeof(struct erasure),
+          compare_erasures_cb);
+}
+
+/* Overwrites the texts to which no row refers. They stay valid, because a session may refer to one. */
+static void
+overwrite_unused_texts(struct outcome_chunk *c)
+{
+    bool is_used[CHUNK_MAX_BYTES + 1] = {}; /* For each byte, by its distance from the end. */
+    for (const uint8_t *row = c->data; row < c->data + c->row_bytes; row += ROW_BYTES)
+        for (size_t which = 0; which < OUTCOME_TEXTS; which++) {
+            uint16_t distance = row_text(row, which);
+            size_t size = distance == 0 ? 0 : TEXT_SIZE_BYTES + text_at(c, distance).size;
+            memset(is_used + distance + 1 - size, true, size);
+        }
+    for (size_t distance = c->text_bytes; distance > TEXT_SIZE_BYTES;) {
+        size_t size = text_at(c, (uint16_t)distance).size;
+        for (distance -= TEXT_SIZE_BYTES; size > 0 && distance > 0; size--, distance--)
+            if (!is_used[distance])
+                c->data[c->size_bytes - distance] = '-';
+    }
+}
+
+static struct erasure
+job_erasure_of(const struct outcome_chunk *c, const uint8_t *row)
+{
+    struct erasure e = {.until_ms = row_at_ms(row)};
+    put_u64(e.key.b, digest_mix_bytes(DIGEST_SEED, row_job_id(c, row)));
+    return e;
+}
+
+/* Erases the rows that the sorted list selects by message id, and appends their job ids to `jobs`. If
+ * `jobs` is NULL, the list selects by job id. */
+static void
+erase_rows(const struct queue *q, const struct bytes *list, struct bytes *jobs)
+{
+    for (struct outcome_chunk *c = q->outcomes->oldest; c != NULL; c = c->newer) {
+        bool is_changed = false;
+        for (uint8_t *row = c->data; row < c->data + c->row_bytes; row += ROW_BYTES) {
+            struct erasure e = {.until_ms = row_at_ms(row)};
+            memcpy(e.key.b, row, UUID_SIZE);
+            if (jobs == NULL)
+                e = job_erasure_of(c, row);
+            if (is_tombstone(row) ||
+                bsearch(&e, list->data, list->size / sizeof e, sizeof e, compare_row_cb) == NULL)
+                continue;
+            if (jobs != NULL && row_job_id(c, row).size > 0) {
+                e = job_erasure_of(c, row);
+                bytes_put(jobs, &e, sizeof e);
+            }
+            put_u16(row + ROW_TEXTS + 2 * (size_t)OUTCOME_TEXT_ERROR, 0);
+            put_u16(row + ROW_TEXTS + 2 * (size_t)OUTCOME_TEXT_PUBLISHER_ID, 0);
+            is_changed = true;
+        }
+        if (is_changed)
+            overwrite_unused_texts(c);
+    }
+}
+
+void
+outcomes_erase_noted(struct state *s)
+{
+    if (s->outcomes.erasures.size == 0)
+        return;
+    sort_erasures(&s->outcomes.erasures);
+    for (size_t i = 0; i < s->outcomes.victims.count; i++) {
+        const struct queue *q =
+            CONTAINER_OF(s->outcomes.victims.nodes[i], struct queue_outcomes, in_victims)->queue;
+        struct bytes jobs = {};
+        erase_rows(q, &s->outcomes.erasures, &jobs);
+        if (jobs.size == 0)
+            continue;
+        /* An earlier job with the same id would otherwise appear to be the last one. */
+        sort_erasures(&jobs);
+        erase_rows(q, &jobs, NULL);
+        bytes_fini(&jobs);
+    }
+    bytes_fini(&s->outcomes.erasures);
+}
+
+void
+outcomes_note_erasure(struct state *s, const struct message *m)
+{
+    const struct erasure e = {m->id, m->fields.durability == 0 ? s->outcomes.clock_ms
+                                                               : s->outcomes.entry_ms};
+    if (s->outcomes.erasures.size == ERASURES_MAX * sizeof e)
+        outcomes_erase_noted(s);
+    bytes_put(&s->outcomes.erasures, &e, sizeof e);
 }
 
 /* --- Reading --- */

@@ -133,6 +133,14 @@ void outcomes_add_paged(struct queue *q,
  * id has left without an outcome. This is a state operation. */
 void outcomes_hide_job(struct queue *q, const uint8_t *hash);
 
+/* Notes that the publisher's id and the error must be erased from the outcomes that m has in any queue,
+ * including the one that its removal is about to add. A rollback does not revert this. */
+void outcomes_note_erasure(struct state *s, const struct message *m);
+
+/* Performs the noted erasures. That takes a pass over all outcomes, so it waits until a snapshot begins
+ * or many are noted. */
+void outcomes_erase_noted(struct state *s);
+
 /* Reverts the last outcomes_add() for a durable message of q. */
 void outcomes_undo_add(struct queue *q);
 

@@ -400,6 +400,7 @@ snapshot_begin(struct state *s)
     snapshot->queue_count = s->queue_count + s->trash.bins.count;
     snapshot->has_uncommitted = s->undo_log != NULL && !undo_log_is_empty(s->undo_log);
     list_init(&snapshot->ready);
+    outcomes_erase_noted(s);
     s->snapshot = snapshot;
     s->snapshot_generation++;
     write_header(snapshot, s);

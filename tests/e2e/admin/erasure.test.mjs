@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { EXIT } from "../lib/ctl.mjs";
 import { Cluster, printed, root, until } from "../lib/harness.mjs";
 import { Topics } from "../lib/subscriptions.mjs";
 
@@ -59,6 +60,68 @@ const orders = (more) =>
   }));
 const isPublic = (m) => m.body.startsWith("public");
 const bodies = (messages) => messages.map((m) => m.body);
+
+/** Runs the commands of a row of the table in the security guide that have a filter. */
+async function followGuide(place, queue, text) {
+  const guide = readFileSync(join(root, "docs/operations/security.md"), "utf8");
+  const row = guide.split("\n").find((line) => line.replace("[", "").startsWith(`| ${place}`));
+  const [, command] = row.match(/`holdfastctl ([^`]*TEXT)`/);
+  return t.json(`${command.replace("QUEUE", queue).replace("TEXT", text)} --yes`);
+}
+
+test("the security guide erases one customer from queues, dead letters, the trash and outcomes", async () => {
+  const personal = (name, i) => ({
+    body: "PRIVATE-body",
+    publisherkey: "PRIVATE-key",
+    attributes: { name: "PRIVATE-attribute" },
+    jobid: `PRIVATE-job-${name}-${i}`,
+  });
+  const fill = async (name) => {
+    const mixed = Array.from({ length: 100 }, (_, i) => (i % 10 === 0 ? personal(name, i) : { body: "x".repeat(500) }));
+    await t.publish(name, mixed);
+    await until(async () => (await t.show(name)).paged_messages > 0);
+  };
+  for (const name of ["shop", "closed"]) {
+    await t.json(`queue create ${name}`);
+    await t.publish(name, [personal(name, "failed")]);
+    await t.consume(name, 1, { ack: 0, reason: "PRIVATE-failure" });
+    await fill(name);
+  }
+  await t.json("msg purge shop --yes");
+  await t.json("queue delete closed --yes");
+  await fill("shop");
+  const words = ["attribute", "body", "failure", "job", "key"].map((word) => `PRIVATE-${word}`);
+  assert.deepEqual(privateWords(await backup()), words);
+
+  assert.equal((await followGuide("Unfinished messages", "shop", "PRIVATE")).purged, 10);
+  assert.equal((await followGuide("Dead letters", "shop", "PRIVATE")).purged, 1);
+  assert.equal((await followGuide("The trash", "", "PRIVATE")).deleted, 11);
+  for (t.node of [0, 1, 2]) assert.deepEqual(privateWords(await backup()), []);
+  assert.equal((await t.show("shop")).messages, 90);
+
+  // A backlog file goes when its last message has left, also from the trash.
+  await t.json("queue delete shop --yes");
+  await t.json("trash delete --all --yes");
+  await until(() => ALL.flatMap(segments).flatMap(privateWords).length === 0);
+});
+
+test("an erased job's id leads to a later job, but not to an earlier one", async () => {
+  t.node = (await t.cluster.waitLeader()) - 1;
+  await t.json("queue create jobs");
+  const finish = async (jobid) => {
+    const [id] = await t.publish("jobs", [{ body: "public", jobid }]);
+    await t.consume("jobs", 1);
+    return id;
+  };
+  for (const jobid of ["other", "erased", "repeated"]) await finish(jobid);
+  for (const jobid of ["erased", "repeated"]) await t.publish("jobs", [{ body: "PRIVATE-body", jobid }]);
+  await t.json("msg purge jobs --filter match=PRIVATE --yes");
+  const later = await finish("repeated");
+  await backup();
+  assert.match((await t.ctl("job show jobs repeated")).out, new RegExp(later));
+  assert.match((await t.ctl("job show jobs other")).out, /acked/);
+  await t.refused(EXIT.notFound, /erased/, "job show jobs erased");
+});
 
 for (const version of [2, 1])
   test(`a backup in format version ${version} has only the remaining messages`, { timeout: 240000 }, async () => {
