@@ -125,20 +125,29 @@ async function request(path, options, key = storedKey()) {
   );
 }
 
-/** Runs an admin command, such as runCommand("queue/show", { name }), and returns its reply. Throws an ApiError. */
-export async function runCommand(
-  command,
-  fields = {},
-  signal = AbortSignal.timeout(REQUEST_TIMEOUT),
-  key = storedKey(),
-) {
+async function post(path, fields, read, signal = AbortSignal.timeout(REQUEST_TIMEOUT), key = storedKey()) {
   try {
     const headers = { "Content-Type": "application/json" };
-    const response = await request(command, { method: "POST", headers, body: JSON.stringify(fields), signal }, key);
-    return await response.json();
+    return await read(await request(path, { method: "POST", headers, body: JSON.stringify(fields), signal }, key));
   } catch (error) {
     throw error instanceof ApiError ? error : new ApiError(0, "the node did not respond");
   }
+}
+
+/** Runs an admin command, such as runCommand("queue/show", { name }), and returns its reply. Throws an ApiError. */
+export const runCommand = (command, fields = {}, signal, key) =>
+  post(command, fields, (response) => response.json(), signal, key);
+
+/** A reviver that preserves the numbers which JavaScript would round, so that they can be sent back. */
+const keepNumbers = (_, value, { source } = {}) =>
+  typeof value === "number" && source && source !== String(value) ? JSON.rawJSON(source) : value;
+
+/** Works like runCommand() for a command that takes only the arguments of holdfastctl. */
+export async function runArguments(...argv) {
+  const readResult = async (response) => JSON.parse((await response.text()).trim().split("\n").at(-1), keepNumbers);
+  const { exit, json } = await post("control", { argv }, readResult);
+  if (exit !== 0) throw new ApiError(0, json.error, exit, json.code);
+  return json;
 }
 
 /** Sends a base protocol admin request to a queue. See holdfast-protocol(7). */

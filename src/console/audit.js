@@ -21,6 +21,8 @@ const OMITTED_DETAILS = [
   "schedule",
   "exchange",
   "previous",
+  "ended",
+  "others",
 ];
 
 const taskKind = ({ kind }) => TASK_KINDS[kind]?.toLowerCase() ?? kind;
@@ -73,7 +75,7 @@ const ACTION_TEXTS = {
   "policy.delete": () => "deleted the policy",
   "policy.set": () => "set the policy",
   "queue.create": () => "created the queue",
-  "queue.delete": () => "deleted the queue",
+  "queue.delete": ({ ended }) => (ended ? "automatically deleted the queue" : "deleted the queue"),
   "queue.fence": () => "changed the phase of the move of",
   "task.end": (details) => `${TASK_OUTCOMES[details.state]} a ${taskKind(details)} in`,
   "task.start": (details) => `started a ${taskKind(details)} in`,
@@ -94,6 +96,8 @@ const ACTION_TEXTS = {
   "subscription.skip": (details) => `skipped ${count(details.count, "topic message")} by purging`,
   "topic.create": ({ exchange }) => `created the ${exchange ? "exchange" : "topic"}`,
   "topic.delete": ({ exchange }) => `deleted the ${exchange ? "exchange" : "topic"}`,
+  "trash.delete": (details) =>
+    `erased ${count(details.count, "message")} from ${details.others > 0 ? `${count(details.others + 1, "bin")} of the trash, starting with one` : "the trash"} of`,
   "vhost.delete": () => "deleted the stored host",
   "vhost.set": () => "stored the host",
 };

@@ -1,6 +1,7 @@
 // The dialogs that create and delete queues, topics and subscriptions.
 import { runCommand } from "./api.js";
 import { connectionCode, loadAddresses } from "./connect.js";
+import { saveQueue } from "./definitions.js";
 import { h } from "./dom.js";
 import { count, route, splitHost } from "./format.js";
 import { chosenHost, hasHosts } from "./hosts.js";
@@ -8,6 +9,7 @@ import { buttonRow, confirmAction, button, closeButton, copyButton, detailList, 
 import { countAndAsk } from "./question.js";
 import { action, closeDialogAndVisit, openDialog } from "./screen.js";
 import { subscriptionFields, withoutUnusedScope } from "./subscriptions.js";
+import { trashOutlook, undoOf } from "./undo.js";
 
 function showCreated(created) {
   const { queue: name, kind, logins } = created;
@@ -52,7 +54,8 @@ export function openNewSubscriptionDialog(topic) {
 
 /** Returns a delete button that requires confirmation. contents describes what a topic or exchange loses. */
 export function deleteButton(kind, name, contents) {
-  function ask({ messages, lag, exchange_delayed: delayed, sources_note: sources }, answer, outdated) {
+  function ask(dryRun, answer, outdated) {
+    const { messages, lag, exchange_delayed: delayed, sources_note: sources, restorable } = dryRun;
     // A busy queue could never be deleted if the second question also excluded new messages.
     const force = outdated === "messages";
     confirmAction({
@@ -65,13 +68,15 @@ export function deleteButton(kind, name, contents) {
           : "Its credentials are revoked and its clients are disconnected. ",
         delayed > 0 && `Up to ${count(delayed, "delayed message")} will reach no queue, and be deleted when due. `,
         force && "All messages that still arrive are deleted too. ",
-        "This cannot be undone.",
+        trashOutlook(dryRun),
+        restorable && " Its credentials and schedules cannot be restored.",
       ],
       verb: `Delete it with ${contents ?? count(messages + lag, "message") + (force ? " or more" : "")}`,
       async work() {
-        await answer({ force });
+        const saved = restorable ? await saveQueue(name) : null;
+        const reply = await answer({ force });
         closeDialogAndVisit(route(["topic", "exchange"].includes(kind) ? "topics" : "queues"));
-        return `Deleted ${name}.`;
+        return { text: `Deleted ${name}.`, undo: undoOf(name, reply, saved) };
       },
     });
   }

@@ -23,6 +23,7 @@ import { countAndAsk } from "./question.js";
 import { isRedriving } from "./tasks.js";
 import { action, dismissDialog, openDialog, showToast } from "./screen.js";
 import { confirmTransfer, matchFilter } from "./transfer.js";
+import { DEAD_LETTERS_RETURN, trashOutlook, undoOf } from "./undo.js";
 
 const RECOUNT_PAUSE_FACTOR = 10; // the pause between two runs of "dlq groups", as a multiple of its duration
 const MAX_REDRIVE_COUNT = 1000; // the limit of "dlq redrive --count" with a dead-letter queue
@@ -155,18 +156,20 @@ export function redriveHandler(name, group, reasons) {
 }
 
 function deleteHandler(queue, group) {
-  function ask({ purged: total }, answer) {
+  function ask(dryRun, answer) {
+    const total = dryRun.purged;
     if (total === 0) return showToast("There are no dead letters left.");
     confirmAction({
       title: `Delete ${count(total, "dead letter")} of ${queue}?`,
       text: [
-        "This cannot be undone. ",
+        trashOutlook(dryRun),
+        dryRun.restorable ? ` ${DEAD_LETTERS_RETURN} ` : " ",
         group ? `Reason: ${reasonText(group)}` : "Dead letters with any reason are deleted.",
       ],
       verb: `Delete ${number(total)}`,
       async work() {
-        const { purged } = await answer();
-        return `Deleted ${number(purged)}.`;
+        const reply = await answer();
+        return { text: `Deleted ${number(reply.purged)}.`, undo: undoOf(queue, reply) };
       },
     });
   }

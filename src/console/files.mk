@@ -11,6 +11,7 @@ console_files = \
 	src/console/create.js \
 	src/console/credentials.js \
 	src/console/dead-letters.js \
+	src/console/definitions.js \
 	src/console/dom.js \
 	src/console/edits.js \
 	src/console/exchanges.js \
@@ -48,6 +49,8 @@ console_files = \
 	src/console/test-message.js \
 	src/console/topics.js \
 	src/console/transfer.js \
+	src/console/trash.js \
+	src/console/undo.js \
 	src/console/page/icon.svg \
 	src/console/page/index.html \
 	src/console/page/style.css

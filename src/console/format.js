@@ -65,10 +65,13 @@ export function splitHost(name) {
   return [host || "/", rest];
 }
 
-/** Returns the parts of a route that identify a queue or topic, such as ["topic", "news"] for "topics/news". */
+/** Returns true if the stored name is that of a bin of the trash. */
+export const isBin = (name) => splitHost(name)[1].startsWith("_amqp.trash.");
+
+/** Returns the parts of a route that identify a queue, bin or topic, such as ["topic", "news"] for "topics/news". */
 export function targetParts(name) {
   const [scope, plain] = splitName(name);
-  return [scope === "topics" ? "topic" : "queue", plain];
+  return [scope === "topics" ? "topic" : isBin(name) ? "bin" : "queue", plain];
 }
 
 /** Returns the URL fragment of a screen. For example, route("queue", "emails") returns "#/queue/emails". */

@@ -22,6 +22,7 @@ import { refresh, scheduleUpdate, showToast, showScreen, shownAt } from "./scree
 import { startSearch } from "./search.js";
 import { askProxy, endProxySession, showAccount, signInScreen, signOut } from "./sign-in.js";
 import { subscriptionsScreen, topicScreen, topicsScreen } from "./topics.js";
+import { binScreen, trashScreen } from "./trash.js";
 
 // "#/queue/emails" maps to queueScreen("emails"). Routes with a title appear in the navigation bar. For the other
 // routes, "under" names the navigation entry to highlight.
@@ -39,6 +40,8 @@ const ROUTES = [
   { path: "schedules", screen: schedulesScreen, title: "Schedules", shortcut: "s" },
   { path: "schedule", screen: scheduleScreen, under: "schedules" },
   { path: "tasks", screen: tasksScreen, title: "Tasks", shortcut: "r" },
+  { path: "trash", screen: trashScreen, title: "Trash", shortcut: "b" },
+  { path: "bin", screen: binScreen, under: "trash" },
   { path: "nodes", screen: nodesScreen, title: "Nodes", shortcut: "n", isOffered: () => maySee("*") },
   { path: "access", screen: accessScreen, title: "Access", shortcut: "a", isOffered: mayAdministerCluster },
   { path: "audit", screen: auditScreen, title: "Audit", shortcut: "l" },

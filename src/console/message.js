@@ -3,7 +3,7 @@ import { ApiError, sendAdminRequest, runCommand, may } from "./api.js";
 import { SEE_CONSUMER_LOG, describeReason, reasonText } from "./dead-letters.js";
 import { h } from "./dom.js";
 import { editFinder } from "./edits.js";
-import { clock, count, date, duration, exactDate, route, size } from "./format.js";
+import { clock, count, date, duration, exactDate, isBin, route, size } from "./format.js";
 import { formatJson } from "./json.js";
 import { PROMOTE_VERBS, lastListed } from "./messages.js";
 import { outcomeDetails, outcomeLabel } from "./outcomes.js";
@@ -89,6 +89,7 @@ export function followMessage(id, queue, known) {
 }
 
 export function describeState(message) {
+  if (message.state !== "gone" && isBin(message.queue)) return "The message is in the trash.";
   switch (message.state) {
     case "dead":
       return [
@@ -299,8 +300,7 @@ export function messageScreen(id, queue) {
       crumbs(message),
       head(
         h("h1.id", id),
-        jobButtons(message),
-        buttons(message),
+        !isBin(message.queue) && [jobButtons(message), buttons(message)],
         copyButton("Copy as JSON", JSON.stringify(message, null, 2)),
       ),
       h("p.lead", describeState(message)),

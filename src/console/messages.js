@@ -9,6 +9,7 @@ import { countAndAsk } from "./question.js";
 import { action, refresh, showToast } from "./screen.js";
 import { openFindJobDialog } from "./search.js";
 import { matchFilter, openMoveDialog } from "./transfer.js";
+import { trashOutlook } from "./undo.js";
 
 const PAGE_SIZE = 12;
 
@@ -66,11 +67,15 @@ function promoteAllButton(queue, state) {
 
 /** Returns the button that deletes the waiting, retrying and delayed messages which contain a text. */
 function deleteMatchesButton(queue, match) {
-  function ask({ purged: total }, answer) {
+  function ask(dryRun, answer) {
+    const total = dryRun.purged;
     if (total === 0) return showToast("No waiting, retrying or delayed message contains this text.");
     confirmAction({
       title: `Delete ${count(total, "message")} from ${queue}?`,
-      text: `This deletes the waiting, retrying and delayed messages that contain "${match}". Newer messages, in-flight messages and dead letters remain.`,
+      text: [
+        `This deletes the waiting, retrying and delayed messages that contain "${match}". Newer messages, in-flight messages and dead letters remain. `,
+        trashOutlook(dryRun),
+      ],
       verb: `Delete ${number(total)}`,
       work: async () => `Deleted ${number((await answer()).purged)}.`,
     });

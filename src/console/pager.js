@@ -9,7 +9,7 @@ import { refresh } from "./screen.js";
  * Returns up to `count` rows of a list as { rows, next, reply }. `array` is the member of the reply that has the rows.
  * A node may end a page early, so this function can send several requests. `reply` is the last reply.
  */
-export async function fetchRows(command, array, { count, after, ...fields }) {
+export async function fetchRows(command, array, { count, after = undefined, ...fields }) {
   const rows = [];
   let next = after;
   let reply;

@@ -195,15 +195,15 @@ export function form(verb, submit, ...fields) {
 }
 
 /**
- * Opens a confirmation dialog for an irreversible action. The cancel button has the focus. work() performs the action
- * and returns the text of the toast, or null if it has opened another dialog instead.
+ * Opens a confirmation dialog for a destructive action. The cancel button has the focus. work() performs the action
+ * and returns the text of the toast, or { text, undo } for showToast(), or null if it has opened another dialog instead.
  */
 export function confirmAction({ title, text, verb, work }) {
   const proceed = action(async () => {
     const outcome = await work();
     if (outcome === null) return;
     closeDialog();
-    showToast(outcome);
+    showToast(outcome?.text ?? outcome, { undo: outcome?.undo });
   });
   openDialog({
     title,

@@ -25,6 +25,8 @@ import { openBindDialog, topicsOfQueue } from "./subscriptions.js";
 import { tagList } from "./tags.js";
 import { openTestMessageDialog } from "./test-message.js";
 import { openMoveDialog } from "./transfer.js";
+import { countTrash, trashLink } from "./trash.js";
+import { trashOutlook, undoOf } from "./undo.js";
 
 function busiestKeys(keys) {
   if (!keys?.top.some(({ key }) => key)) return null;
@@ -65,11 +67,16 @@ function purgeHandler({ queue }) {
     if (total === 0) return showToast("There are no waiting, retrying or delayed messages to delete.");
     confirmAction({
       title: `Delete ${count(total, "message")} from ${queue}?`,
-      text: "This deletes the waiting, retrying and delayed messages. Newer messages, in-flight messages and dead letters remain. This cannot be undone.",
+      text: [
+        "This deletes the waiting, retrying and delayed messages. Newer messages, in-flight messages and dead letters remain. ",
+        trashOutlook(dryRun),
+      ],
       verb: `Delete ${number(total)}`,
       async work() {
-        const { purged, skipped = 0, remaining_archived: lag } = await answer();
-        return `Deleted ${number(purged + skipped)}.${lag ? ` A lag of ${number(lag)} remains.` : ""}`;
+        const reply = await answer();
+        const { purged, skipped = 0, remaining_archived: lag } = reply;
+        const text = `Deleted ${number(purged + skipped)}.${lag ? ` A lag of ${number(lag)} remains.` : ""}`;
+        return { text, undo: undoOf(queue, reply) };
       },
     });
   }
@@ -169,15 +176,15 @@ export function queueScreen(name, range) {
 
   async function load() {
     const queue = await runCommand("queue/inspect", { name });
-    const [dead] = await Promise.all([findDeadLetters(queue), schedules.load()]);
+    const [dead, inTrash] = await Promise.all([findDeadLetters(queue), countTrash(name), schedules.load()]);
     startsWithMessages ??= dead.total + queue.retrying > 0 || Boolean(queue.forwarded);
     if (isUnused(queue)) addresses ??= await loadAddresses();
     // The server omits the message keys if the access key has no permission to read messages.
     const [page, finished] = queue.keys ? await Promise.all([messages.load(queue, dead), outcomes.load()]) : [];
-    return { queue, dead, page, finished };
+    return { queue, dead, inTrash, page, finished };
   }
 
-  function incident(queue, dead) {
+  function incident(queue, dead, inTrash) {
     const hasDead = dead.total > 0 && Boolean(dead.reasons);
     const aboutDead = (hasDead || queue.forwarded) && queue.problems.find(({ kind }) => kind === "dead-letters");
     const tasks = [...queue.tasks, ...dead.tasks].filter(isRecent);
@@ -194,6 +201,7 @@ export function queueScreen(name, range) {
         ],
       ),
       figures(queue, dead),
+      trashLink(name, inTrash),
       problems(
         queue.problems.filter((problem) => problem !== aboutDead),
         (problem) => remedies(queue, problem, messages.show),
@@ -204,7 +212,7 @@ export function queueScreen(name, range) {
     );
   }
 
-  function view({ queue, dead, page, finished }) {
+  function view({ queue, dead, inTrash, page, finished }) {
     const ownsOnlyTopic = queue.kind === "subscription" && queue.topic && may(topicName(queue.topic), "admin");
     const mayDelete = queue.kind !== "dlq" && (may(name, "admin") || ownsOnlyTopic);
     const list = page
@@ -223,7 +231,7 @@ export function queueScreen(name, range) {
       "div.split.queue",
       h(
         "div",
-        incident(queue, dead),
+        incident(queue, dead, inTrash),
         startsWithMessages && list,
         isNew && invitation,
         history({ holder: dead.holder, live: isInUse && (() => queueCharts(queue, !dead.holder)) }),

@@ -17,6 +17,7 @@ import { byId, fill, h } from "./dom.js";
 import { SECOND, clock, now } from "./format.js";
 
 const TOAST_DURATION = 8 * SECOND;
+const UNDO_DURATION = 60 * SECOND;
 const MAX_UPDATE_DELAY = 5 * SECOND;
 
 // This module adds these fields to both objects: data, loadedAt, loadError, isLoading, isOutdated, isActing,
@@ -29,6 +30,7 @@ let drawDuration = 0;
 let updateTimer = null;
 let toastTimer;
 let toastText = "";
+let toastUndo;
 
 /** Returns the cluster time of the data on the screen. */
 export const shownAt = () => (screen?.load ? screen.loadedAt : connection.overview?.at_ms);
@@ -192,16 +194,18 @@ function ignoreRepetition(event) {
 }
 for (const type of ["mousedown", "click", "keydown"]) addEventListener(type, ignoreRepetition, { capture: true });
 
-export function showToast(text, announcement = "") {
+/** Shows a toast. If there is a function `undo`, the toast has a button that calls it, and stays longer. */
+export function showToast(text, { announcement = "", undo } = {}) {
   toastText = text ?? "";
+  toastUndo = undo;
   const shown = `${toastText} ${announcement}`.trim();
-  fill("toast", shown);
+  fill("toast", shown, undo ? h("button", { type: "button", onclick: undo }, "Undo") : []);
   clearTimeout(toastTimer);
-  if (shown) toastTimer = setTimeout(() => showToast(""), TOAST_DURATION);
+  if (shown) toastTimer = setTimeout(() => showToast(""), undo ? UNDO_DURATION : TOAST_DURATION);
 }
 
 /** Shows a background event after the current toast, which may be the only report of an action's result. */
-export const announce = (text) => showToast(toastText, text);
+export const announce = (text) => showToast(toastText, { announcement: text, undo: toastUndo });
 
 /**
  * Wraps a function that sends a command in an event handler. The handler ignores further clicks while the command is in

@@ -1,13 +1,13 @@
-// The list of tasks. A task is a redrive, move, promotion or replay that the cluster runs in the background.
+// The list of tasks. A task is a redrive, move, promotion, restore or replay that the cluster runs in the background.
 import { runCommand, may } from "./api.js";
 import { h } from "./dom.js";
-import { MINUTE, ago, count, now, number, period, sentence } from "./format.js";
+import { MINUTE, ago, count, now, number, period, sentence, splitName } from "./format.js";
 import { pager } from "./pager.js";
 import { button, head, mark, queueLink } from "./parts.js";
 import { action, showToast } from "./screen.js";
 
 const RECENT = 2 * MINUTE;
-const MAX_LISTED = 200;
+export const MAX_LISTED = 200;
 
 /** The labels of the task kinds that are listed. Dry runs are omitted because they only count messages. */
 export const TASK_KINDS = {
@@ -16,6 +16,7 @@ export const TASK_KINDS = {
   replay: "Replay",
   import: "Import",
   promote: "Promotion",
+  restore: "Restore",
 };
 
 const isReal = (task) => task.kind in TASK_KINDS;
@@ -40,6 +41,7 @@ function taskItem(task) {
   const notes = [
     `started ${ago(task.started_ms)}`,
     task.from_ms && `time range: ${period(task.from_ms, task.to_ms)}`,
+    task.source && `from the trash of ${splitName(task.source)[1]}`,
     task.to && `destination queue: ${task.to}`,
     task.rate && `at most ${number(task.rate)} messages per second`,
     task.waits_for && `waiting for ${task.waits_for}`,
@@ -73,7 +75,7 @@ export function tasksScreen() {
       head(h("h1", "Tasks"), list.filter("Queue name begins with")),
       h(
         "p.intro",
-        "Replays and large retries run in the cluster and continue if you close this page. The latest tasks are listed.",
+        "Replays, restores and large retries run in the cluster and continue if you close this page. The latest tasks are listed.",
       ),
       tasks.length > 0 ? taskList(tasks) : h("p.empty", list.empty("There are no tasks yet.")),
       list.buttons(page),

@@ -102,15 +102,30 @@ function confirmMove({ queue, to, moved: total, remaining, warning }, answer) {
 }
 
 /**
+ * Returns the field `to`, which suggests the queues in the virtual host of the queue or topic `own`. `attributes` are
+ * those of the field, and `except` is a queue that is not suggested.
+ */
+export function destinationField(label, own, { except = "", ...attributes }) {
+  const names = connection.overview.queues
+    .filter((row) => row.queue !== except && !row.temporary && may(row.queue, "publish"))
+    .map((row) => splitHost(row.queue))
+    .filter(([host]) => host === splitHost(own)[0])
+    .map(([, name]) => name);
+  return [
+    field(label, { name: "to", list: "destinations", required: true, autofocus: true, ...attributes }),
+    h(
+      "datalist",
+      { id: "destinations" },
+      names.sort().map((value) => h("option", { value })),
+    ),
+  ];
+}
+
+/**
  * Opens the dialog that moves a queue's messages, or only those that contain the text `match`. `holder` is the other
  * queue that has its dead letters, if there is one.
  */
 export function openMoveDialog(queue, { match, holder }) {
-  const names = connection.overview.queues
-    .filter((row) => row.queue !== queue && !row.temporary && may(row.queue, "publish"))
-    .map((row) => splitHost(row.queue))
-    .filter(([host]) => host === splitHost(queue)[0])
-    .map(([, name]) => name);
   const filter = match && matchFilter(match);
   openDialog({
     title: `Move messages from ${queue}`,
@@ -120,12 +135,7 @@ export function openMoveDialog(queue, { match, holder }) {
         ({ to = "" }) => countAndAsk("msg/move", { queue, to, vhost: hostOfTyped(to, queue), filter }, confirmMove),
         h("p", "This moves the waiting, retrying and delayed messages", match && ` that contain "${match}"`, "."),
         holder && h("p", "To move the dead letters, go to ", queueLink(holder), "."),
-        field("Destination queue", { name: "to", list: "destinations", required: true, autofocus: true }),
-        h(
-          "datalist",
-          { id: "destinations" },
-          names.sort().map((value) => h("option", { value })),
-        ),
+        destinationField("Destination queue", queue, { except: queue }),
       ),
   });
 }

@@ -1,0 +1,84 @@
+// Saves the definition of a queue before its deletion, and creates the queue from it again. The requests are those of
+// "holdfastctl definitions", which src/admin/commands/definitions/sections.c describes.
+import { ApiError, runArguments, runCommand } from "./api.js";
+
+/** @typedef {{ section: string, parent: string, name: string, definition: Record<string, any>, planned?: object }} Item */
+/** @typedef {{ queue: Item, others: Item[], isPaused: boolean }} SavedQueue */
+
+/**
+ * Returns the items of a section. With `first` and `last`, it reads only the pages that have this range of names.
+ *
+ * @param {string} section
+ * @param {string} [first]
+ * @param {string} [last]
+ * @returns {Promise<Item[]>}
+ */
+async function readSection(section, first, last = first) {
+  /** @type {Item[]} */
+  const items = [];
+  let after = first && `${first},0`; // The position before the first row of that name. See src/admin/page.c.
+  do {
+    const { rows, next } = await runArguments("definitions", "page", section, ...(after ? [`--after=${after}`] : []));
+    items.push(
+      ...rows.map((/** @type {Item} */ { parent, name, definition }) => ({ section, parent, name, definition })),
+    );
+    after = next;
+  } while (after && !(last && items.some(({ name }) => name > last)));
+  return items;
+}
+
+/**
+ * Returns the queue with its subscriptions and bindings, or null if definitions omit it, as they do a temporary queue.
+ *
+ * @param {string} name
+ * @returns {Promise<SavedQueue | null>}
+ */
+export async function saveQueue(name) {
+  const dlqName = `${name}.dlq`;
+  const [{ paused }, queues, subscriptions, bindings] = await Promise.all([
+    runCommand("queue/inspect", { name }),
+    readSection("queues", name, dlqName),
+    readSection("subscriptions", name),
+    readSection("bindings"),
+  ]);
+  const queue = queues.find((item) => item.name === name);
+  if (!queue) return null;
+  const dlq = queues.filter((item) => queue.definition.dedicated && item.name === dlqName);
+  const others = [
+    ...dlq.map((item) => ({ ...item, planned: { [name]: queue.definition } })),
+    ...subscriptions.filter((item) => item.name === name),
+    // The name of a binding is "SOURCE -> DESTINATION KEY".
+    ...bindings.filter((item) => item.name.split(" ")[2] === name).map((item) => ({ ...item, name: "" })),
+  ];
+  return { queue, others, isPaused: paused };
+}
+
+/** @type {(item: Item) => Promise<void>} */
+async function define(item) {
+  const { results } = await runArguments("definitions", "batch", JSON.stringify({ items: [item] }));
+  if (results[0].failure) throw new ApiError(409, results[0].failure.error);
+}
+
+/** @type {(name: string, vhost?: string) => Promise<boolean>} */
+export const queueExists = (name, vhost) =>
+  runCommand("queue/show", { name, vhost }).then(
+    () => true,
+    (error) => (error.status === 404 ? false : Promise.reject(error)),
+  );
+
+/**
+ * Creates the queue again, unless its name is in use. Returns the errors of the bindings and other parts that could not
+ * be created, because the messages can return without these.
+ *
+ * @param {SavedQueue} saved
+ * @returns {Promise<string[]>}
+ */
+export async function recreateQueue({ queue, others, isPaused }) {
+  if (await queueExists(queue.name)) return [];
+  await define(queue);
+  if (isPaused) await runCommand("queue/pause", { name: queue.name });
+  /** @type {string[]} */
+  const errors = [];
+  for (const item of others) await define(item).catch((error) => errors.push(error.message));
+  return errors;
+}

@@ -1,0 +1,313 @@
+// The Trash screen, which lists the bins with their actions, and the screen with the messages of one bin.
+import { ApiError, may, runCommand } from "./api.js";
+import { queueExists } from "./definitions.js";
+import { h } from "./dom.js";
+import { mayRead, preview, searchPlaces } from "./find.js";
+import { count, date, decoded, number, route, sentence, size, splitHost, splitName } from "./format.js";
+import { hostOfTyped } from "./hosts.js";
+import { fetchRows } from "./pager.js";
+import {
+  amount,
+  button,
+  buttonRow,
+  confirmAction,
+  field,
+  filterField,
+  form,
+  head,
+  hostNote,
+  mark,
+  queueLink,
+  section,
+  shownName,
+  table,
+  withCommands,
+} from "./parts.js";
+import { countAndAsk } from "./question.js";
+import { action, draw, openDialog, refresh, watchFront } from "./screen.js";
+import { MAX_LISTED, isRecent, taskList } from "./tasks.js";
+import { confirmTransfer, destinationField } from "./transfer.js";
+import { DEAD_LETTERS_RETURN } from "./undo.js";
+
+/**
+ * @typedef {{ bin: string, source: string, source_exists: boolean, cause: string, dead: boolean, messages: number,
+ *   bytes: number, created_ms: number, ends_ms: number, incomplete: boolean, missed: number }} Bin
+ */
+
+const MAX_BINS = 2000; // TRASH_BINS_MAX in src/queue/trash/trash_fields.h
+const PAGE_SIZE = 50;
+
+/** @type {Record<string, string>} */
+const CAUSES = {
+  rejected: "Rejected",
+  exhausted: "Out of attempts",
+  expired: "Expired",
+  overflowed: "Over a length limit",
+  unroutable: "Unroutable",
+  purged: "Purged",
+  deleted: "Queue deleted",
+  ended: "Queue deleted automatically",
+};
+
+/** @type {(bin: Bin) => boolean} */
+const isOfExchange = ({ source }) => splitName(source)[0] === "topics";
+/** @type {(bin: Bin) => string} */
+const sourceName = ({ source }) => splitName(source)[1];
+/** @type {(bin: Bin) => string} */
+const causeText = ({ cause, dead }) => (CAUSES[cause] ?? cause) + (dead ? " (dead letters)" : "");
+
+/** @type {(queue?: string) => Promise<{ rows: Bin[], reply: any }>} */
+const fetchBins = (queue) => fetchRows("trash/list", "bins", { queue, count: MAX_BINS });
+
+/**
+ * Returns the number of a queue's messages in the trash. The queue's screen must also appear without that number.
+ *
+ * @param {string} queue
+ * @returns {Promise<number>}
+ */
+export async function countTrash(queue) {
+  const { rows } = await fetchBins(queue).catch(() => ({ rows: [] }));
+  return rows.filter(({ source }) => source === queue).reduce((sum, bin) => sum + bin.messages, 0);
+}
+
+/** @type {(queue: string, total: number) => Element | false} */
+export const trashLink = (queue, total) =>
+  total > 0 && h("p.quick", h("a", { href: route("trash", queue) }, `${count(total, "message")} in the trash`));
+
+/** @type {(bin: Bin, request: object) => Promise<void>} */
+async function confirmRestore(bin, request) {
+  const isStillOpen = watchFront();
+  const { to, moved: total, remaining, warning } = await runCommand("trash/restore", { ...request, "dry-run": true });
+  if (!isStillOpen()) return;
+  const staying = remaining > 0 && `${count(remaining, "message")} cannot return now, and will stay in the trash.`;
+  if (total === 0) throw new ApiError(409, staying || "No message in this bin matches.");
+  confirmTransfer({
+    title: `Restore ${count(total, "message")} to ${to}?`,
+    verb: "Restore",
+    total,
+    warning,
+    details: undefined,
+    effects: [
+      `${count(total, "message goes", "messages go")} to the end of ${to}, oldest first.`,
+      staying,
+      bin.dead && DEAD_LETTERS_RETURN,
+      "They keep their ids and due times, and get new attempts and a new retention period.",
+    ],
+    /** @type {(howMany: number, confirmation: object) => Promise<string>} */
+    async start(howMany, confirmation) {
+      await runCommand("trash/restore", { ...request, count: howMany, ...confirmation });
+      return `Restoring ${count(howMany, "message")} to ${to}.`;
+    },
+  });
+}
+
+/** @type {(bin: Bin, request: { to: string, vhost?: string }) => void} */
+function confirmCreation(bin, request) {
+  const { to: name, vhost } = request;
+  async function create() {
+    await runCommand("queue/declare", { name, vhost });
+    await confirmRestore(bin, request);
+  }
+  const advice =
+    "It gets the default settings and no bindings. If an application declares it with arguments, let that application create it instead.";
+  openDialog({
+    title: `Create the queue ${name}?`,
+    view: () => form("Create the queue", create, h("p", `There is no queue with this name. ${advice}`)),
+  });
+}
+
+/** @type {(bin: Bin) => void} */
+function openRestoreDialog(bin) {
+  /** @type {(values: { to?: string, key?: string }) => Promise<void>} */
+  async function proceed({ to = "", key }) {
+    const isStillOpen = watchFront();
+    const filter = key && `routing-key=${key.replaceAll(",", ",,")}`;
+    const request = { bin: bin.bin, to, vhost: hostOfTyped(to, bin.source), filter };
+    const exists = await queueExists(to, request.vhost);
+    if (isStillOpen()) await (exists ? confirmRestore : confirmCreation)(bin, request);
+  }
+  const isGone = !isOfExchange(bin) && !bin.source_exists;
+  const value = !isOfExchange(bin) && splitHost(bin.source)[1];
+  openDialog({
+    title: `Restore messages of ${sourceName(bin)}`,
+    view: () =>
+      form(
+        "Count the messages",
+        proceed,
+        isGone && h("p", "This queue no longer exists. Keep its name to create it again, or name another queue."),
+        destinationField("Target queue", bin.source, { value }),
+        isOfExchange(bin) && field("Routing key", { name: "key" }, "Leave empty to restore all messages."),
+      ),
+  });
+}
+
+/** @type {(bin: Bin) => (event: Event) => Promise<void>} */
+function deleteHandler(bin) {
+  /** @type {(dryRun: { deleted: number }, answer: (more: object) => Promise<any>, outdated?: string) => void} */
+  function ask({ deleted: total }, answer, outdated) {
+    // A bin that keeps filling could never be deleted if the second question also excluded new messages.
+    const force = outdated === "messages";
+    confirmAction({
+      title: `Delete ${count(total, "message")} of ${sourceName(bin)} from the trash?`,
+      text: [force && "All messages that still enter this bin are deleted too. ", "This cannot be undone."],
+      verb: `Delete ${number(total)}${force ? " or more" : ""}`,
+      work: async () => `Deleted ${number((await answer({ force })).deleted)} for good.`,
+    });
+  }
+  return action(() => countAndAsk("trash/delete", { bin: bin.bin }, ask));
+}
+
+/** @type {(bin: Bin) => any[]} */
+function binButtons(bin) {
+  /** @type {(verb: string) => object} */
+  const label = (verb) => ({ "aria-label": `${verb}: ${sourceName(bin)}, ${causeText(bin)}` });
+  const inspect = () => location.assign(route("bin", bin.bin));
+  return [
+    mayRead(bin.bin) && button("Inspect", inspect, label("Inspect")),
+    may(bin.bin, "manage") && [
+      button("Restore", () => openRestoreDialog(bin), label("Restore")),
+      button("Delete", deleteHandler(bin), label("Delete")),
+    ],
+  ];
+}
+
+/** @type {(bin: Bin) => any[]} */
+const sourceCell = (bin) => [
+  bin.source_exists ? queueLink(bin.source, null) : shownName(sourceName(bin)),
+  hostNote(bin.source),
+  !bin.source_exists && h("small", isOfExchange(bin) ? "Exchange" : "This queue does not exist."),
+  h("small.narrow", causeText(bin)),
+];
+
+/** @type {(bin: Bin) => any[]} */
+const countCell = ({ messages, incomplete, missed }) => [
+  number(messages),
+  incomplete && h("small.warn", mark("warn"), ` Incomplete: lacks ${number(missed)}`),
+];
+
+/** @type {{ title?: string, kind: string, cell: (bin: Bin) => any }[]} */
+const BIN_COLUMNS = [
+  { title: "Source", kind: "name", cell: sourceCell },
+  { title: "Cause", kind: "mid", cell: (bin) => [causeText(bin), h("small", date(bin.created_ms))] },
+  { title: "Messages", kind: "n", cell: countCell },
+  { title: "Size", kind: "n mid", cell: (bin) => size(bin.bytes) },
+  { title: "Kept until", kind: "n mid", cell: (bin) => date(bin.ends_ms) },
+  { kind: "do", cell: binButtons },
+];
+
+/**
+ * Lists the bins, newest first. The optional argument selects those of one source.
+ *
+ * @param {string} [encoded]
+ * @returns {object}
+ */
+export function trashScreen(encoded) {
+  const source = encoded ? decoded(encoded) : undefined;
+  let match = "";
+  let wanted = PAGE_SIZE;
+
+  async function load() {
+    const [{ rows, reply }, tasks] = await Promise.all([
+      fetchBins(source),
+      fetchRows("task/list", "tasks", { count: MAX_LISTED }),
+    ]);
+    const restores = tasks.rows.filter((task) => task.kind === "restore" && isRecent(task));
+    return { bins: rows.reverse(), note: reply.trash_note, restores };
+  }
+
+  /** @type {(text: string, rows: number) => void} */
+  function change(text, rows) {
+    [match, wanted] = [text, rows];
+    draw();
+  }
+
+  /** @type {(data: { bins: Bin[], note?: string, restores: object[] }) => Element} */
+  function view({ bins, note, restores }) {
+    const rows = bins.filter((bin) => bin.source.toLowerCase().includes(match.trim().toLowerCase()));
+    const intro =
+      "A durable message that leaves its queue unfinished can be restored for seven days. Each row is a bin, which has the messages that one source has lost for one cause.";
+    return h(
+      "div.column.trash",
+      head(
+        h("h1", source ? ["Trash of ", shownName(source)] : "Trash"),
+        source
+          ? h("a", { href: route("trash") }, "Show all sources")
+          : filterField("Source contains", match, (/** @type {string} */ text) => change(text, PAGE_SIZE)),
+      ),
+      h("p.intro", note ? withCommands(sentence(note)) : intro),
+      restores.length > 0 && section("Restores", null, taskList(restores)),
+      table({
+        label: "Bins",
+        columns: BIN_COLUMNS,
+        rows: rows.slice(0, wanted),
+        key: (/** @type {Bin} */ bin) => bin.bin,
+        empty: bins.length > 0 ? "No source contains this text." : "There are no bins that this key can view.",
+      }),
+      rows.length > wanted && buttonRow(button("Show older bins", () => change(match, wanted + PAGE_SIZE))),
+    );
+  }
+
+  return { title: "Trash", load, view };
+}
+
+/**
+ * Lists the messages of one bin, and offers no action on them.
+ *
+ * @param {string} encoded
+ * @returns {object}
+ */
+export function binScreen(encoded) {
+  const name = decoded(encoded);
+  let match = "";
+  /** @type {any[]} */
+  let starts = []; // The start of every page except the first.
+
+  async function load() {
+    const pages = starts;
+    const query = { match: match.trim(), count: PAGE_SIZE, start: pages.at(-1), mayContinue: () => false };
+    const [page, { rows }] = await Promise.all([searchPlaces([{ queue: name }], query), fetchBins()]);
+    return { ...page, pages, bin: rows.find(({ bin }) => bin === name) };
+  }
+
+  /** @type {(text: string, pages: any[]) => void} */
+  function change(text, pages) {
+    [match, starts] = [text, pages];
+    refresh();
+  }
+
+  /** @type {(data: { bin?: Bin, messages: any[], next?: object, scanned: number, pages: any[] }) => Element} */
+  const view = ({ bin, messages, next, scanned, pages }) =>
+    h(
+      "div.column",
+      head(h("p.soft", h("a", { href: route("trash") }, "Trash"), ` / ${name}`)),
+      head(
+        h("h1", bin ? ["Messages of ", shownName(sourceName(bin))] : "Messages"),
+        filterField("Id, key, header or text", match, (/** @type {string} */ text) => change(text, [])),
+      ),
+      bin && h("p.intro", `${causeText(bin)}: ${count(bin.messages, "message")}, kept until ${date(bin.ends_ms)}.`),
+      table({
+        label: "Messages",
+        columns: [
+          { title: "Published", kind: "time", cell: (/** @type {any} */ message) => date(message.received_ms) },
+          messages.some((message) => message.routing_key) && {
+            title: "Routing key",
+            kind: "cut",
+            cell: (/** @type {any} */ message) => message.routing_key ?? amount(null),
+          },
+          { title: "Body", kind: "cut body", cell: (/** @type {any} */ message) => preview(message, Boolean(match)) },
+        ],
+        rows: messages,
+        key: (/** @type {any} */ message) => message.id,
+        empty: next
+          ? `No match in ${number(scanned)} messages. The next page continues the search.`
+          : "No messages match.",
+      }),
+      (next || pages.length > 0) &&
+        buttonRow(
+          pages.length > 0 && button("Previous page", () => change(match, pages.slice(0, -1))),
+          next && button("Next page", () => change(match, [...pages, next])),
+        ),
+    );
+
+  return { title: "Trash", load, view };
+}

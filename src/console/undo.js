@@ -1,0 +1,84 @@
+// Says in a question what the trash will keep, and undoes a purge or deletion from the toast that reports it.
+import { ApiError, may, runCommand } from "./api.js";
+import { recreateQueue } from "./definitions.js";
+import { SECOND, count, route, sentence } from "./format.js";
+import { withCommands } from "./parts.js";
+import { showToast, watchFront } from "./screen.js";
+import { runWithExpiryCheck } from "./transfer.js";
+
+const POLL_INTERVAL = SECOND / 2;
+
+export const DEAD_LETTERS_RETURN = "Dead letters return as waiting messages.";
+
+/**
+ * Returns the sentences that end the question about a purge or deletion.
+ *
+ * @param {{ restorable?: boolean, trash_note?: string, in_trash?: number }} dryRun
+ * @returns {any[]}
+ */
+export function trashOutlook({ restorable, trash_note: note, in_trash: inTrash = 0 }) {
+  return [
+    inTrash > 0 && `This also deletes ${count(inTrash, "message")} in the trash. `,
+    note ? withCommands(sentence(note)) : !restorable && "This cannot be undone.",
+  ];
+}
+
+/** @type {(task: any) => Promise<any>} */
+async function waitForEnd(task) {
+  while (task.state === "running") {
+    await new Promise((resume) => setTimeout(resume, POLL_INTERVAL));
+    // A task continues after a failover.
+    task = await runCommand("task/show", { id: task.task }).catch((error) =>
+      error.isRejection ? Promise.reject(error) : task,
+    );
+  }
+  return task;
+}
+
+/**
+ * Restores the bins to their sources, and returns the text of the toast. A queue runs only one restore at a time.
+ *
+ * @param {string[]} bins
+ * @returns {Promise<string>}
+ */
+async function restoreBins(bins) {
+  let [restored, remaining] = [0, 0];
+  for (const bin of bins) {
+    const task = await waitForEnd(await runWithExpiryCheck("trash/restore", { bin }));
+    restored += task.moved;
+    remaining += task.remaining ?? 0;
+    if (task.state !== "finished")
+      return `The restore has stopped after ${count(restored, "message")}. ${task.failure ?? ""} The rest are in the trash.`;
+  }
+  const rest = remaining > 0 ? ` The trash keeps ${count(remaining, "message")} that cannot return.` : "";
+  return `Restored ${count(restored, "message")}.${rest}`;
+}
+
+/**
+ * Returns the function for the Undo button, or undefined if the key can undo nothing. `saved` is the result of
+ * saveQueue() if the queue was deleted.
+ *
+ * @param {string} queue
+ * @param {{ bins?: string[] }} reply
+ * @param {import("./definitions.js").SavedQueue | null} [saved]
+ * @returns {(() => Promise<void>) | undefined}
+ */
+export function undoOf(queue, { bins = [] }, saved) {
+  const mayRestore = bins.every((bin) => may(bin, "manage") && may(queue, "publish"));
+  if (!mayRestore || (bins.length === 0 && !saved)) return undefined;
+  return async () => {
+    const isStillThere = watchFront();
+    showToast(`Restoring ${queue}. Keep this tab open until that has finished.`);
+    const notes = [];
+    try {
+      const errors = saved ? await recreateQueue(saved) : [];
+      if (errors.length > 0) notes.push(`Some bindings or settings of ${queue} are missing.`, errors[0]);
+      if (isStillThere()) location.assign(route("queue", queue));
+      notes.unshift(bins.length > 0 ? await restoreBins(bins) : `Restored ${queue}.`);
+    } catch (error) {
+      if (!(error instanceof ApiError)) throw error;
+      notes.unshift(error.message, "The Trash page has the messages that were not restored.");
+    }
+    showToast(notes.join(" "));
+  };
+}

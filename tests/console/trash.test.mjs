@@ -1,0 +1,150 @@
+// Tests that the console brings back purged and deleted messages, with the Undo button and on the Trash page.
+import assert from "node:assert/strict";
+import { after, afterEach, before, it } from "node:test";
+import { closeAll, connect, get, openChannel, publish } from "../e2e/amqp091/support.mjs";
+import { Cluster, until } from "../e2e/lib/harness.mjs";
+import { Tab, launch } from "./browser.mjs";
+import { Queue } from "./clients.mjs";
+
+const PERSISTENT = { persistent: true };
+let cluster, browser, tab, channel;
+
+/** @type {(...words: string[]) => any} */
+const ctl = (...words) => cluster.ctl(1, ...words);
+/** @type {() => any} */
+const definitions = () => ctl("definitions", "export");
+
+/**
+ * Deletes the queue on the screen. A message arrives during the first question, so the console asks again.
+ *
+ * @param {() => Promise<unknown>} send
+ */
+async function deleteDuringTraffic(send) {
+  await tab.click("Delete this queue");
+  await tab.sees("The messages can be restored for 7 days.");
+  assert.doesNotMatch(await tab.text(), /cannot be undone/);
+  await send();
+  await tab.click(/^Delete it with/);
+  await tab.sees("or more");
+  await send();
+  await tab.answer(/^Delete it with .* or more/);
+}
+
+before(async () => {
+  cluster = await Cluster.up({ nodes: 1 });
+  browser = await launch();
+  tab = await Tab.open(browser, cluster.info.nodes[0].admin);
+  await tab.signIn(cluster.info.access_key);
+  channel = await openChannel(await connect(cluster.info.nodes[0].amqp, { vhost: "shop" }));
+});
+
+afterEach(() => assert.deepEqual(tab.errors.splice(0), []));
+
+after(async () => {
+  await closeAll();
+  await browser?.close();
+  cluster?.down();
+});
+
+it("undoes the deletion of a busy queue, with its name, arguments, bindings and messages in flight", async () => {
+  const name = "<b>paid</b> orders";
+  const declare = () => channel.assertQueue(name, { maxPriority: 3, messageTtl: 3600000 });
+  await declare();
+  await channel.assertExchange("sales", "topic");
+  await channel.bindQueue(name, "sales", "paid.*");
+  const sent = [];
+  const send = () => publish(channel, "sales", "paid.eu", `${sent.push(`${sent.length + 1}`)}`, PERSISTENT);
+  await send();
+  await get(channel, name, { noAck: false });
+  const defined = definitions();
+  await tab.visit(`queue/${Object.keys(defined.queues).find((stored) => stored.startsWith("shop~"))}`, name);
+  await deleteDuringTraffic(send);
+  await tab.examine("undo");
+  await tab.click("Undo");
+  await tab.sees("The messages may expire");
+  await tab.answer("Continue anyway");
+  await tab.sees("Restored 3 messages.");
+  assert.deepEqual(definitions(), defined);
+  await send();
+  assert.equal((await declare()).messageCount, 4);
+  for (const body of sent) assert.equal(`${(await get(channel, name)).content}`, body);
+});
+
+it("undoes the deletion of a subscription with its dead letters", async () => {
+  const topic = new Queue(cluster, "topic", "news");
+  const queue = new Queue(cluster, "subscription", "reader", "--topic", "news", "max-deliveries=7");
+  await topic.publish(1);
+  await queue.reject(1, "Gone");
+  await topic.publish(2);
+  const defined = definitions();
+  await tab.visit("queue/reader", "Waiting 2");
+  await tab.click("Delete this subscription");
+  await tab.answer("Delete it with 3 messages");
+  await tab.click("Undo");
+  await tab.sees(/Waiting 2 .* Dead 1 .*Restored 3 messages\./);
+  assert.deepEqual(definitions(), defined);
+});
+
+it("restores a deleted queue's messages on the Trash page", async () => {
+  const queue = new Queue(cluster, "queue", "mail");
+  const ids = [];
+  const send = async () => ids.push(...(await queue.publish(1, () => ({ body: "<i>letter</i>" }))));
+  await send();
+  await tab.visit("queue/mail", "Waiting 1");
+  await deleteDuringTraffic(send);
+  await tab.link("Trash").click();
+  await tab.sees(/mail This queue does not exist. Queue deleted .* 3 /);
+  await tab.examine("trash");
+  await tab.click("Inspect: mail, Queue deleted");
+  await tab.link("<i>letter</i>").click();
+  await tab.sees("The message is in the trash.");
+  assert.equal(await tab.button("Delete 1").count(), 0);
+  await tab.link("Trash").click();
+  await tab.click("Restore: mail, Queue deleted");
+  await tab.click("Count the messages");
+  await tab.click("Create the queue");
+  await tab.answer("Restore 3");
+  await tab.sees("Restore in mail: finished with 3 messages");
+  assert.deepEqual(
+    ctl("msg", "search", "mail").messages.map(({ id }) => id),
+    ids,
+  );
+});
+
+it("restores an exchange's messages by their routing key", async () => {
+  for (const key of ["late,1", "other"]) await publish(channel, "", key, `for ${key}`, PERSISTENT);
+  await channel.assertQueue("late");
+  await tab.visit("trash", "amq.default");
+  await tab.click(/^Inspect: .*Unroutable/);
+  await tab.sees(/Routing key .* late,1 for late,1/);
+  await tab.examineIfFull("bin");
+  await tab.link("Trash").click();
+  await tab.click(/^Restore: .*Unroutable/);
+  await tab.fill({ "Target queue": "late", "Routing key": "late,1" });
+  await tab.click("Count the messages");
+  await tab.answer("Restore 1");
+  assert.equal(`${(await get(channel, "late")).content}`, "for late,1");
+});
+
+it("undoes a purge, and deletes a bin for good", async () => {
+  const queue = new Queue(cluster, "queue", "jobs");
+  async function purge() {
+    await tab.click("Purge");
+    await tab.sees("The messages can be restored for 7 days.");
+    await tab.answer("Delete 2");
+  }
+  await queue.publish(2);
+  await tab.visit("queue/jobs", "Waiting 2");
+  await purge();
+  await tab.click("Undo");
+  await tab.sees("Restored 2 messages.");
+  assert.equal(queue.show().messages, 2);
+
+  await purge();
+  await tab.link("2 messages in the trash").click();
+  await tab.click("Delete: jobs, Purged");
+  await tab.sees("This cannot be undone.");
+  await tab.answer("Delete 2");
+  await until(() => ctl("trash", "list", "jobs").bins.length === 0);
+  await tab.visit("audit", /erased 2 messages from the trash of jobs .* started a restore in jobs/);
+});
