@@ -369,6 +369,18 @@ describe("one node", () => {
     await until(async () => (await ch.checkQueue("bills")).messageCount === 1);
   });
 
+  test("a queue that ends with messages is reported with a link to the trash", async () => {
+    const mail = await mailServer();
+    await watch(mail.env);
+    const admin = JSON.parse(readFileSync(path("access-key.json")));
+    const ch = await openChannel(await connect(cluster.info.nodes[0].amqp_login, { key: admin }));
+    await ch.assertQueue("brief", { autoDelete: true });
+    await publish(ch, "", "brief", "job", { persistent: true });
+    await ch.cancel((await ch.consume("brief", () => {})).consumerTag);
+    const { text } = await mail.take(/Queue brief: ended with 1 message/);
+    assert.match(text, /Console: https:.*\/#\/trash\n/);
+  });
+
   test("a thousand queues that fail behind an exchange give one summary", async () => {
     const [mail, hook] = [await mailServer(), await webhook()];
     const first = await watch({ ...mail.env, ...hook.env }, ["--grace", "2", "--send", "dead-letters"]);

@@ -34,6 +34,7 @@ struct wording {
     struct bytes subject; /* The queue, topic, node or cluster. */
     struct bytes what;    /* A few words, such as "3 new dead letters". */
     struct bytes text;    /* Complete lines. */
+    bool is_of_trash;     /* True if the console's page for the notice is the trash. */
 };
 
 static struct slice
@@ -138,7 +139,7 @@ word_ended(struct wording *w, uint64_t count)
     bytes_put_u8(&w->text, '\n');
     advise(w, "If you need them, declare the queue again without an expiry or auto-delete, and run "
               "'holdfastctl trash restore NAME --all'.");
-    w->name = slice_of(NULL, 0); /* The console has no page for it. */
+    w->is_of_trash = true;
 }
 
 static void
@@ -508,6 +509,7 @@ struct composer {
     struct notice_text *t;
     uint64_t count;    /* The notices so far. */
     struct slice name; /* Their queue or topic if they all have the same, and otherwise empty. */
+    bool is_of_trash;  /* True if one of them links to the trash. */
 };
 
 /* Writes `size` notices of one kind. */
@@ -524,6 +526,7 @@ put_group(struct composer *c, const struct item *items, size_t size)
         if (c->count + i == 0)
             put_title(&c->t->subject, n, &w);
         c->name = c->count + i == 0 || slice_equal(c->name, w.name) ? w.name : slice_of(NULL, 0);
+        c->is_of_trash |= w.is_of_trash;
         if (i == 1 && size > DETAILED_MAX)
             bytes_printf(body, "%zu more of this kind:\n", size - 1);
         put_title(body, n, &w);
@@ -540,13 +543,18 @@ put_group(struct composer *c, const struct item *items, size_t size)
 }
 
 static void
-put_link(struct bytes *out, const char *console_url, struct slice name)
+put_link(struct bytes *out, const char *console_url, const struct composer *c)
 {
+    struct slice name = c->name;
     size_t size = strlen(console_url);
     if (size == 0)
         return;
     printable_put_inline(out, slice_of(console_url, size - (console_url[size - 1] == '/')));
     bytes_put_u8(out, '/');
+    if (c->is_of_trash) {
+        bytes_put_text(out, "#/trash");
+        return;
+    }
     if (name.size > 0)
         bytes_put_text(out, name_is_topic(name) ? "#/topic/" : "#/queue/");
     name = name_plain(name);
@@ -581,7 +589,7 @@ notice_text_init(struct notice_text *t,
     if (s->unlisted > 0)
         bytes_printf(&t->body, "The cluster has %" PRIu64 " more problem%s than it can list.\n\n",
                      s->unlisted, plural(s->unlisted));
-    put_link(&t->link, console_url, c.name);
+    put_link(&t->link, console_url, &c);
 }
 
 void
