@@ -92,7 +92,7 @@ on_poll_done(struct replica *r, struct storage *s, const struct store_job *job)
     struct blob *body = store_frame_encode(&frame);
     s->polled = job->seq;
     s->status = job->poll.status;
-    if (s->status.report.missing == 0)
+    if (s->kind != STORE_BACKLOG || storage_missing_from_queues(r) == 0)
         s->missing_since_ms = 0;
     else if (s->missing_since_ms == 0)
         s->missing_since_ms = r->now_ms;
