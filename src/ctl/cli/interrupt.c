@@ -2,20 +2,32 @@
  * blocking calls. */
 #include "ctl/cli/interrupt.h"
 
+#include "base/now.h"
 #include "client/holdfast.h"
 
 #include <signal.h>
 #include <stddef.h>
 
+/* timeout(1) signals its command and then the whole process group, so one request can arrive twice. */
+#define ECHO_MS 250
+
 static volatile sig_atomic_t has_come;
+static _Atomic uint64_t first_ms[NSIG]; /* When each signal first arrived, or 0. */
 static struct holdfast *_Atomic to_stop;
 
 static void
 end_cb(int number)
 {
-    has_come = 1;
-    holdfast_stop(to_stop);
-    (void)signal(number, SIG_DFL);
+    uint64_t now_ms = now_monotonic_ms();
+    uint64_t before_ms = first_ms[number];
+    if (before_ms == 0) {
+        first_ms[number] = now_ms;
+        has_come = 1;
+        holdfast_stop(to_stop);
+    } else if (now_ms > before_ms + ECHO_MS) {
+        (void)signal(number, SIG_DFL);
+        (void)raise(number);
+    }
 }
 
 void

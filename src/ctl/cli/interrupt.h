@@ -1,6 +1,6 @@
 /* Handles termination signals for commands that must log out before they exit. The
  * first signal sets a flag, and a second signal of the same kind terminates the
- * program. */
+ * program, unless it follows the first at once. */
 #ifndef HF_CTL_CLI_INTERRUPT_H
 #define HF_CTL_CLI_INTERRUPT_H
 

@@ -314,6 +314,8 @@ publish_lines(struct pub *p)
     bytes_fini(&text);
     if (code == CTL_DONE && interrupt_is_pending())
         code = fail_interrupted(p);
+    if (code == CTL_DONE && (fflush(stdout) != 0 || ferror(stdout) != 0))
+        code = ctl_fail(p->o, CTL_FAILED, "cannot write to standard output");
     if (code != CTL_DONE)
         report_lines(p);
     return code;

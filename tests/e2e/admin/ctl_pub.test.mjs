@@ -4,6 +4,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
 import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { EXIT, ctl, environment, program } from "../lib/ctl.mjs";
 import { cluster, node } from "../lib/ctl_cluster.mjs";
 import { until } from "../lib/harness.mjs";
@@ -101,12 +102,23 @@ test("a signal reports the stored lines, and an incomplete line is not published
   assert.deepEqual(drain("signal"), ["the first line", "second"]);
 });
 
-test("lines without a reply may be stored", async () => {
+test("a closed standard output reports the stored lines", async () => {
+  const pub = await startPub("unread");
+  pub.child.stdout.destroy();
+  await once(pub.child.stdout, "close");
+  pub.child.stdin.end("second\n");
+  assert.deepEqual(await pub.ended, [EXIT.failed, null]);
+  assert.deepEqual(ranges(pub.stderr), ["1-2: stored", "3-end: not stored"]);
+});
+
+test("lines without a reply may be stored, also if the signal arrives twice as from timeout(1)", async () => {
   const pub = await startPub("unsure");
   await cluster.command("pause", "1");
   try {
     pub.child.stdin.write(text(numbered(3)));
     await until(() => pub.stderr.includes("connection lost"));
+    pub.child.kill("SIGINT");
+    await sleep(1);
     pub.child.kill("SIGINT");
     await pub.ended;
   } finally {
