@@ -19,6 +19,7 @@
 #include "queue/snapshot/snapshot_scan.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/stats_history.h"
+#include "queue/trash/trash.h"
 #include "tests/fuzz/support/valid_state.h"
 
 #include <string.h>
@@ -198,7 +199,7 @@ check_life(struct state *s)
     struct record record = {.type = RECORD_EPOCH, .leader = 1};
     state_apply_record(s, &record, s->timestamp_ms);
     require_valid(s);
-    record.type = RECORD_QUEUE_DELETE;
+    record = (struct record){.type = RECORD_QUEUE_DELETE, .trash_cause = TRASH_DELETED};
     while (!list_is_empty(&s->queues)) {
         record.queue = CONTAINER_OF(s->queues.head.prev, struct queue, in_state)->number;
         state_apply_record(s, &record, s->timestamp_ms);
@@ -212,10 +213,8 @@ check_life(struct state *s)
 static void
 balance_ledgers(struct state *s)
 {
-    LIST_FOREACH (node, &s->queues) {
-        struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+    QUEUE_AND_BIN_FOREACH (q, s)
         q->ledger.entered = ledger_sum(q->ledger.removed) + q->counts.durable;
-    }
 }
 
 static void

@@ -36,6 +36,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/delivery/test_lease.c \
 	tests/unit/broker/delivery/test_link.c \
 	tests/unit/broker/test_lag.c \
+	tests/unit/broker/test_trash.c \
 	tests/unit/broker/test_login.c \
 	tests/unit/broker/publish/test_job_ids.c \
 	tests/unit/broker/publish/test_producer.c \

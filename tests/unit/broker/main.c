@@ -62,6 +62,7 @@ main(void)
     srunner_add_suite(runner, suite_publish_rate());
     srunner_add_suite(runner, suite_topics());
     srunner_add_suite(runner, suite_lag());
+    srunner_add_suite(runner, suite_trash());
     srunner_add_suite(runner, suite_exchanges());
     srunner_add_suite(runner, suite_large_exchanges());
     srunner_add_suite(runner, suite_bindings());

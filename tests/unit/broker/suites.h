@@ -57,6 +57,7 @@ Suite *suite_admin_ops(void);
 Suite *suite_send(void);
 Suite *suite_topics(void);
 Suite *suite_lag(void);
+Suite *suite_trash(void);
 Suite *suite_bindings(void);
 Suite *suite_route(void);
 Suite *suite_exchanges(void);

@@ -135,7 +135,8 @@ START_TEST(a_stalled_subscriber_never_blocks_its_topic_and_its_loss_is_counted)
     subscribe_without_archive();
     news_set(&n, DURABLE, SETTING_MAX_MESSAGES, count);
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
-        broker_set_free_space(n.w.b, kind, (struct disk_space){DISK_BYTES, DISK_BYTES / 3});
+        broker_set_free_space(n.w.b, kind,
+                              (struct disk_space){DISK_BYTES, .margin_bytes = DISK_BYTES / 3});
     for (unsigned i = 0; i < count; i++) {
         ck_assert_uint_eq(news_publish(&n, "", "", 60000), 0);
         news_advance(&n, 1);
@@ -161,7 +162,8 @@ START_TEST(a_slow_subscriber_loses_nothing_until_it_stops)
         world_fail_over(&n.w);
     }
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
-        broker_set_free_space(n.w.b, kind, (struct disk_space){DISK_BYTES, DISK_BYTES / 3});
+        broker_set_free_space(n.w.b, kind,
+                              (struct disk_space){DISK_BYTES, .margin_bytes = DISK_BYTES / 3});
     while (news_publish(&n, "", "", 60000) == 0) {
         news_advance(&n, 1);
         ck_assert_uint_eq(broker_trimmed_bytes(n.w.b), 0);
@@ -170,7 +172,7 @@ START_TEST(a_slow_subscriber_loses_nothing_until_it_stops)
     world_tick(&n.w, 60000);
     broker_set_free_space(
         n.w.b, STORE_ARCHIVE,
-        (struct disk_space){DISK_BYTES - (int64_t)archive_bytes(), DISK_BYTES / 3});
+        (struct disk_space){DISK_BYTES - (int64_t)archive_bytes(), .margin_bytes = DISK_BYTES / 3});
     news_advance(&n, 20);
     ck_assert_uint_le(archive_bytes(), DISK_BYTES / 4);
     ck_assert_uint_eq(news_publish(&n, "", "", 60000), 0);
@@ -181,7 +183,8 @@ START_TEST(the_spool_of_a_paused_subscription_is_not_trimmed_for_space)
 {
     news_set(&n, "news", SETTING_ARCHIVE_MAX_BYTES, 0);
     broker_set_paused(n.w.b, news_subscription(&n, "demo"), true);
-    broker_set_free_space(n.w.b, STORE_ARCHIVE, (struct disk_space){DISK_BYTES, DISK_BYTES / 3});
+    broker_set_free_space(n.w.b, STORE_ARCHIVE,
+                          (struct disk_space){DISK_BYTES, .margin_bytes = DISK_BYTES / 3});
     for (unsigned i = 0; i < DISK_BYTES / 60000 && news_publish(&n, "", "", 60000) == 0; i++)
         news_advance(&n, 1);
     ck_assert_uint_eq(news_publish(&n, "", "", 60000), FAILURE_NO_DISK_SPACE);
@@ -203,7 +206,7 @@ START_TEST(a_waiting_subscriber_is_trimmed_only_if_it_is_full)
     ck_assert_uint_eq(q->counts.messages, 2);
     news_set(&n, DURABLE, SETTING_MAX_MESSAGES, is_full ? 2 : 100);
     broker_set_free_space(n.w.b, STORE_ARCHIVE,
-                          (struct disk_space){DISK_BYTES / 2, DISK_BYTES / 3});
+                          (struct disk_space){DISK_BYTES / 2, .margin_bytes = DISK_BYTES / 3});
     lq->dispatch.ready_selective++;
     archive_trim_step(n.w.b);
     lq->dispatch.ready_selective--;
@@ -223,7 +226,7 @@ START_TEST(a_waiting_subscriber_with_an_empty_queue_is_not_trimmed)
     broker_set_paused(n.w.b, news_subscription(&n, DURABLE), false);
     struct leader_queue *lq = leader_queue_use(news_queue(&n, DURABLE));
     broker_set_free_space(n.w.b, STORE_ARCHIVE,
-                          (struct disk_space){DISK_BYTES / 2, DISK_BYTES / 3});
+                          (struct disk_space){DISK_BYTES / 2, .margin_bytes = DISK_BYTES / 3});
     lq->dispatch.ready_selective++;
     lq->clients.presettled_bytes = memory_queue_max_bytes(n.w.b, lq->queue);
     ck_assert(!subscription_may_catch_up(n.w.b, news_subscription(&n, DURABLE)));
@@ -270,7 +273,8 @@ START_TEST(abandoned_subscribers_of_many_topics_share_one_limit)
         abandon_subscriber(flood_topic(i));
     tenant_act_as(&n.w, NULL);
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
-        broker_set_free_space(n.w.b, kind, (struct disk_space){DISK_BYTES, DISK_BYTES / 3});
+        broker_set_free_space(n.w.b, kind,
+                              (struct disk_space){DISK_BYTES, .margin_bytes = DISK_BYTES / 3});
     for (unsigned i = 0; i < 20; i++)
         ck_assert_uint_eq(news_publish(&n, "", "", 60000), 0);
     uint64_t kept_bytes = archive_bytes();
@@ -292,7 +296,8 @@ START_TEST(an_unneeded_spool_is_dropped_before_an_unread_one)
     subscribe_without_archive();
     abandon_subscriber("other");
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
-        broker_set_free_space(n.w.b, kind, (struct disk_space){DISK_BYTES, DISK_BYTES / 3});
+        broker_set_free_space(n.w.b, kind,
+                              (struct disk_space){DISK_BYTES, .margin_bytes = DISK_BYTES / 3});
     for (unsigned i = 0; i < 30; i++) {
         ck_assert_uint_eq(news_publish_to(&n, "other", "", "", 60000), 0);
         news_advance(&n, 1);

@@ -268,7 +268,8 @@ START_TEST(copies_that_do_not_fit_make_subscriptions_fall_behind)
     create_many(_i < 2 ? 7 : LIMIT_SUBSCRIPTIONS - 1,
                 (struct subscription_options){.language = FILTER_NONE});
     for (enum store_kind kind = 0; kind < STORE_KINDS && _i % 2 == 1; kind++)
-        broker_set_free_space(w.b, kind, (struct disk_space){(int64_t)max_bytes, 1u << 20});
+        broker_set_free_space(w.b, kind,
+                              (struct disk_space){(int64_t)max_bytes, .margin_bytes = 1u << 20});
     for (uint32_t i = 0; i < COUNT; i++) {
         ck_assert_uint_eq(tenant_send(&w, "KEY", "news", LARGE_BYTES, NULL), 0);
         tick(10);
@@ -309,7 +310,7 @@ START_TEST(starved_queues_leave_disk_space_to_the_publisher)
     create_many(31, (struct subscription_options){.language = FILTER_NONE});
     const struct topic *t = named("news")->topic;
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
-        broker_set_free_space(w.b, kind, (struct disk_space){disk_bytes, 1u << 20});
+        broker_set_free_space(w.b, kind, (struct disk_space){disk_bytes, .margin_bytes = 1u << 20});
     for (uint32_t i = 0; i < COUNT; i++) {
         for (uint32_t k = 0; i % 10 == 0 && k < t->reader_count; k++) {
             struct slice name = t->readers[k]->fields.queue;

@@ -528,7 +528,8 @@ static void
 fill_disk(int64_t free_bytes)
 {
     broker_set_disk_space(w->b, false);
-    broker_set_free_space(w->b, STORE_BACKLOG, (struct disk_space){free_bytes, 16u << 20});
+    broker_set_free_space(w->b, STORE_BACKLOG,
+                          (struct disk_space){free_bytes, .margin_bytes = 16u << 20});
 }
 
 /* Fails up to `count` messages, which then sort behind the backlog. Returns their number. */

@@ -31,6 +31,7 @@ rig_init(struct rig *rig, uint64_t seed)
     rig->now_ms = START_MS;
     rig->a = state_new();
     rig->b = state_new();
+    rig->a->format_version = rig->b->format_version = FORMAT_VERSION_CURRENT;
     rig->undo_log = undo_log_new();
     rig->a->undo_log = rig->undo_log;
 }

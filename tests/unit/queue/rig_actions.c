@@ -435,6 +435,7 @@ act_rare(struct rig *rig, struct queue *q)
         rig_queue(rig, name, MAX_TASKS);
     } else if (choice == 1 && rig->a->queue_count > 1) {
         record.type = RECORD_QUEUE_DELETE;
+        record.trash_cause = rig_random(rig, 2) == 0 ? TRASH_FINAL : TRASH_DELETED;
         record.queue = q->number;
         rig_apply(rig, &record);
     } else if (choice == 2 && record.leader > 1) {

@@ -45,7 +45,6 @@ START_TEST(the_version_never_decreases_and_is_rolled_back_with_its_entry)
     struct rig rig;
     rig_init(&rig, 1);
     ck_assert_uint_eq(rig.a->format_version, FORMAT_VERSION_CURRENT);
-    /* Only one version exists, so the test starts below it. */
     rig.a->format_version = rig.b->format_version = FORMAT_VERSION_CURRENT - 1;
     uint64_t before = state_digest(rig.a);
     raise_version(&rig, FORMAT_VERSION_CURRENT);
@@ -110,7 +109,7 @@ START_TEST(no_record_is_applied_after_an_unsupported_version)
     char text[FORMAT_VERSION_TEXT_BYTES];
     format_version_describe_unsupported(40, text);
     ck_assert_str_eq(text, "the data has format version 40, but this program supports only "
-                           "versions up to 1: run a newer version of holdfastd on this node");
+                           "versions up to 2: run a newer version of holdfastd on this node");
     state_free(s);
     bytes_fini(&entry);
 }

@@ -473,7 +473,7 @@ START_TEST(a_retry_loop_that_multiplies_does_not_fill_the_disk)
     bind_fanout("x", "demo");
     pause_binding("topics/x", "demo", true);
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
-        broker_set_free_space(w.b, kind, (struct disk_space){2000000, 1000000});
+        broker_set_free_space(w.b, kind, (struct disk_space){2000000, .margin_bytes = 1000000});
     publish(&w, (struct publication){.queue = "work", .size_bytes = 20000});
     for (unsigned round = 0; round < 300; round++) {
         if (waiting_first(named("work")) != NULL)

@@ -570,7 +570,7 @@ START_TEST(N1_a_trimmed_archive_and_missed_messages_are_notified)
     expect(notifications(&w), 1, "{'count':2,'total':2}");
     for (int i = 0; i < 2; i++) { /* The second trim is too early for another event. */
         publish(&w);
-        broker_set_free_space(w.b, STORE_ARCHIVE, (struct disk_space){0, 1000});
+        broker_set_free_space(w.b, STORE_ARCHIVE, (struct disk_space){0, .margin_bytes = 1000});
         advance(&w, 1);
         broker_set_free_space(w.b, STORE_ARCHIVE, (struct disk_space){0});
     }

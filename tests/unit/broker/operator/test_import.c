@@ -921,7 +921,7 @@ START_TEST(a_disk_shortage_does_not_trim_an_archive_during_its_import)
     for (uint16_t i = 1; i <= 1000; i++)
         put_archived(&topic.frames, i, i, PAST_MS);
     flush(&topic);
-    broker_set_free_space(w->b, STORE_ARCHIVE, (struct disk_space){1000, 1});
+    broker_set_free_space(w->b, STORE_ARCHIVE, (struct disk_space){1000, .margin_bytes = 1});
     news_advance(&n, 20);
     ck_assert_uint_eq(broker_trimmed_bytes(w->b), 0);
     put_archived(&topic.frames, 1001, 1001, PAST_MS);
@@ -963,7 +963,8 @@ START_TEST(a_spool_is_not_abandoned_before_its_import_ends)
         put_archived(&topic.frames, i, i, PAST_MS);
     flush(&topic);
     uint64_t size_bytes = topic_archive_bytes(news_queue(&n, "news")->topic);
-    broker_set_free_space(w->b, STORE_ARCHIVE, (struct disk_space){2 * (int64_t)size_bytes, 1});
+    broker_set_free_space(w->b, STORE_ARCHIVE,
+                          (struct disk_space){2 * (int64_t)size_bytes, .margin_bytes = 1});
     news_advance(&n, 20);
     ck_assert_uint_eq(broker_trimmed_bytes(w->b), 0);
 }

@@ -309,7 +309,7 @@ set_shortage(int kind, bool is_short)
         broker_set_disk_space(w.b, !is_short);
     else if (kind == 1)
         broker_set_free_space(w.b, STORE_BACKLOG,
-                              (struct disk_space){is_short ? 1000 : 1000000, 1000});
+                              (struct disk_space){is_short ? 1000 : 1000000, .margin_bytes = 1000});
     else
         memory_init(&w.b->memory, is_short ? memory_used_bytes(w.b) : 0);
 }

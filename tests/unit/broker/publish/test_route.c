@@ -419,7 +419,7 @@ START_TEST(resident_copies_reserve_the_disk_space_for_their_page_out)
     const struct queue *q = world_queue(w);
     bind_to(X, "demo", "#");
     bind_to(X, "out", "#");
-    broker_set_free_space(w->b, STORE_BACKLOG, (struct disk_space){1000000, 1});
+    broker_set_free_space(w->b, STORE_BACKLOG, (struct disk_space){1000000, .margin_bytes = 1});
     uint64_t free_bytes = disk_space_free_bytes(w->b, q);
     amqp091_put_bytes(&headers, "large", slice_of(zeros, sizeof zeros));
     add(X, "1");

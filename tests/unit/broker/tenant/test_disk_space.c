@@ -24,8 +24,9 @@ static void
 set_space(int64_t above_margin_bytes)
 {
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
-        broker_set_free_space(n.w.b, kind,
-                              (struct disk_space){MARGIN_BYTES + above_margin_bytes, MARGIN_BYTES});
+        broker_set_free_space(
+            n.w.b, kind,
+            (struct disk_space){MARGIN_BYTES + above_margin_bytes, .margin_bytes = MARGIN_BYTES});
     world_tick(&n.w, 1);
     world_commit(&n.w);
 }
@@ -323,7 +324,7 @@ fill_disk_with_topics(bool is_spool)
         world_commit(&n.w);
         world_drain(&n.w);
     }
-    broker_set_free_space(b, STORE_ARCHIVE, (struct disk_space){-SPACE_BYTES, 1});
+    broker_set_free_space(b, STORE_ARCHIVE, (struct disk_space){-SPACE_BYTES, .margin_bytes = 1});
 }
 
 START_TEST(one_search_of_many_topics_trims_many_of_the_largest)

@@ -402,7 +402,8 @@ begin_with_topics(bool is_paused)
         broker_set_paused(n.w.b, news_subscription(&n, sub), true);
     }
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
-        broker_set_free_space(n.w.b, kind, (struct disk_space){2 * DISK_BYTES, DISK_BYTES});
+        broker_set_free_space(n.w.b, kind,
+                              (struct disk_space){2 * DISK_BYTES, .margin_bytes = DISK_BYTES});
 }
 
 /* Publishes twice the size of the disk to the eight topics in turn. Stops at the first rejection
@@ -447,7 +448,8 @@ START_TEST(workers_can_publish_results_when_their_jobs_have_used_the_share)
     const size_t large_bytes = 600000;
     unsigned code = 0;
     begin(0);
-    broker_set_free_space(n.w.b, STORE_BACKLOG, (struct disk_space){2 * DISK_BYTES, DISK_BYTES});
+    broker_set_free_space(n.w.b, STORE_BACKLOG,
+                          (struct disk_space){2 * DISK_BYTES, .margin_bytes = DISK_BYTES});
     for (unsigned i = 0; code == 0 && i < DISK_BYTES / BODY_BYTES; i++)
         code = send_as("FLOOD", "demo", NULL);
     ck_assert_uint_eq(code, FAILURE_NO_DISK_SPACE);
@@ -457,10 +459,11 @@ START_TEST(workers_can_publish_results_when_their_jobs_have_used_the_share)
     ck_assert_uint_eq(send_as("FLOOD", "demo", NULL), FAILURE_NO_DISK_SPACE);
     ck_assert_uint_eq(tenant_send(&n.w, "FLOOD", "quiet", large_bytes, NULL), 0);
     ck_assert_uint_eq(send_as("FLOOD", "quiet", NULL), FAILURE_NO_DISK_SPACE);
-    broker_set_free_space(n.w.b, STORE_BACKLOG, (struct disk_space){DISK_BYTES / 2, DISK_BYTES});
+    broker_set_free_space(n.w.b, STORE_BACKLOG,
+                          (struct disk_space){DISK_BYTES / 2, .margin_bytes = DISK_BYTES});
     ck_assert_uint_eq(send_as("FLOOD", "other", NULL), FAILURE_NO_DISK_SPACE);
     broker_set_free_space(n.w.b, STORE_BACKLOG,
-                          (struct disk_space){DISK_BYTES / 8 * 5, DISK_BYTES});
+                          (struct disk_space){DISK_BYTES / 8 * 5, .margin_bytes = DISK_BYTES});
     ck_assert_uint_eq(send_as("FLOOD", "other", NULL), 0);
 }
 END_TEST
@@ -477,7 +480,8 @@ START_TEST(a_publish_that_passes_the_share_renews_no_overdraft)
     ck_assert_uint_ne(receive(&n.w).lease, 0);
     broker_set_paused(n.w.b, news_subscription(&n, "demo"), true);
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
-        broker_set_free_space(n.w.b, kind, (struct disk_space){DISK_BYTES, DISK_BYTES});
+        broker_set_free_space(n.w.b, kind,
+                              (struct disk_space){DISK_BYTES, .margin_bytes = DISK_BYTES});
     struct tenant *t = tenant("FLOOD");
     const struct queue *q = news_queue(&n, "news");
     ck_assert_uint_eq(storage_quota_check_disk(n.w.b, t, q, overdraft_bytes), 0);
