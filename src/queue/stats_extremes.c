@@ -55,7 +55,8 @@ snapshot_extremes_put(struct bytes *out, const struct queue *q)
 enum status
 snapshot_extremes_get(struct queue *q, struct reader *r)
 {
-    if (q == NULL || !format_has(r->version, STATS_EXTREMES_SINCE))
+    if (q == NULL || !format_has(r->version, STATS_EXTREMES_SINCE) ||
+        (q->extremes.max_backlog | q->extremes.max_dead | q->extremes.lost_consumers) != 0)
         return ST_CORRUPT;
     q->extremes.max_backlog = read_varint(r);
     q->extremes.max_dead = read_varint(r);

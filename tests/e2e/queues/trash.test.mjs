@@ -188,10 +188,19 @@ test("a restore continues after a failover, and does not take what fails again m
   await t.json("msg purge slow --yes");
   const { task } = await t.json("trash restore slow --all --rate 20 --no-wait");
   await until(async () => (await t.show("slow")).messages > 0);
+  await t.refused(EXIT.exists, /a restore could bring/, "msg purge slow --filter match=5 --yes");
   const { purged } = await t.json("msg purge slow --yes");
   await t.failOver();
   assert.equal((await t.json(`task watch ${task}`)).moved, 60);
   assert.deepEqual([await idsOf("slow"), await causesOf("slow")], [ids.slice(purged), [`${purged} purged`]]);
+});
+
+test("a subscription's lag is not promised, and its list has its dead letters", async () => {
+  const [dead] = await t.publish(await t.pair("reader", "max-messages=2"), numbered(6));
+  await t.json(`dlq move reader ${dead}`);
+  assert.match((await t.json("msg purge reader --dry-run")).trash_note, /only a replay/);
+  await t.json("subscription delete reader --yes");
+  assert.deepEqual((await binsOf("reader")).map(({ source }) => source).sort(), ["reader", "reader.dlq"]);
 });
 
 test("erasure finds a customer's messages in the queue and in the bins of every queue", async () => {

@@ -111,8 +111,8 @@ START_TEST(the_largest_source_yields_to_a_filling_disk)
                                      MARGIN_BYTES + file_bytes, MARGIN_BYTES};
     broker_set_free_space(w.b, STORE_BACKLOG, space);
     run_for(100, 10);
-    ck_assert_int_le(w.state->trash.file_bytes, file_bytes / 2);
-    ck_assert_int_gt(w.state->trash.file_bytes, file_bytes / 3);
+    ck_assert_int_le((int64_t)w.state->trash.file_bytes, file_bytes / 2);
+    ck_assert_int_gt((int64_t)w.state->trash.file_bytes, file_bytes / 3);
     ck_assert_uint_eq(count_of("small"), BACKLOG / 4);
     const struct queue *large = trash_bin_after(trash_bin_from(w.state, 0));
     ck_assert_uint_eq(large->counts.messages + bin_missed(large), 2 * BACKLOG);

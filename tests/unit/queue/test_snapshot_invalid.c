@@ -106,6 +106,10 @@ may_load(size_t at)
         size_t order = fields + 6u + snapshot_bytes.data[fields + 5] + 8u;
         if (snapshot_bytes.data[frame] == SNAPSHOT_QUEUE && at >= order && at < order + 8)
             return true;
+        if (snapshot_bytes.data[frame] == SNAPSHOT_BIN && at >= fields + 16 && at < fields + 24)
+            return true; /* next_order */
+        if (snapshot_bytes.data[frame] == SNAPSHOT_EXTREMES && at >= fields && at < fields + 2)
+            return true; /* The highest backlog and the most dead letters. */
         if (snapshot_bytes.data[frame] == SNAPSHOT_SESSION && at >= fields + 49 && at < fields + 57)
             return true; /* saved_ms of a session that is not saved. */
         frame = fields + get_u32(snapshot_bytes.data + frame + 1);

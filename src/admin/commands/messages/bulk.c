@@ -470,6 +470,12 @@ command_bulk(struct command *command, bool is_redrive, uint8_t states)
     if (context == NULL || !command_begin_op(command))
         return;
     bool is_final = bulk_is_final(&context->bulk);
+    if (is_final && !is_redrive && task_running(q, TASK_RESTORE) != NULL) {
+        command_refuse(command, FAILURE_TASK_RUNNING,
+                       "a restore could bring matching messages back from the trash: wait for it, "
+                       "or cancel it with 'task cancel'");
+        return;
+    }
     context->bulk.is_redrive = is_redrive;
     context->removal = command_plan_removal(command, q, is_final ? TRASH_FINAL : TRASH_PURGED);
     if (is_final && !is_redrive && context->is_all)

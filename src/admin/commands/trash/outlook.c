@@ -7,6 +7,7 @@
 #include "broker/core/internal.h"
 #include "broker/operator/operate.h"
 #include "diagnostics/phrase.h"
+#include "queue/topic/subscription.h"
 #include "queue/trash/trash.h"
 
 const char *
@@ -32,6 +33,7 @@ command_plan_removal(const struct command *command, const struct queue *q, enum 
         .cause = q->topic != NULL ? TRASH_FINAL : operate_deletion_cause(q, cause),
         .started_ms = b->clock.time_ms,
         .has_volatile = q->counts.durable < q->counts.messages,
+        .has_lag = q->topic == NULL && queue_lag(b->state, q) > 0,
         .excess_bytes = b->is_full ? q->counts.memory_bytes
                                    : trash_excess_bytes(b, q->counts.segment_bytes + dlq_bytes),
     };
@@ -46,8 +48,10 @@ put_forecast(struct command *command, struct json_writer *w, const struct remova
     else
         bytes_printf(&note, "the messages can be restored for %d days%s", TRASH_KEEP_DAYS,
                      removal->has_volatile ? ", except for those of durability 0" : "");
+    if (removal->cause != TRASH_FINAL && removal->has_lag)
+        bytes_put_text(&note, ", but only a replay returns those not yet read from an archive");
     if (removal->cause != TRASH_FINAL && removal->excess_bytes > 0)
-        bytes_printf(&note, ", but up to %s will not fit into the trash",
+        bytes_printf(&note, ", and up to %s will not fit into the trash",
                      phrase_size(removal->excess_bytes).text);
     json_put_text(w, "trash_note", slice_of(note.data, note.size));
     bytes_printf(&command->text, "\n%.*s", (int)note.size, (const char *)note.data);

@@ -11,6 +11,7 @@ struct removal {
     enum trash_cause cause; /* TRASH_FINAL if no message enters the trash. */
     uint64_t started_ms;
     bool has_volatile;     /* True if the queue has messages of durability 0. */
+    bool has_lag;          /* True if the queue has yet to read messages from an archive. */
     uint64_t excess_bytes; /* An estimate of what would not fit into the trash. */
 };
 

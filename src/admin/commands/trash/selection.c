@@ -46,6 +46,12 @@ command_select_bins(struct command *command,
                         : o->queue != NULL || o->vhost != NULL ? any_bin
                                                                : ALL_NAMES;
     /* A list omits what the caller may not see, but an erasure must not skip anything silently. */
+    if (permissions != ACCESS_TO_SEE && !caller_has(command, permissions, scope)) {
+        command_refuse(command, FAILURE_DENIED,
+                       "the command requires the manage permission on all queues of %s",
+                       strcmp(scope, ALL_NAMES) == 0 ? "the cluster" : "the virtual host");
+        return false;
+    }
     if (permissions != ACCESS_TO_SEE && !caller_require(command, permissions, scope))
         return false;
     if (o->bin == NULL)
@@ -74,11 +80,21 @@ bins_of_purge(const struct state *s, const struct queue *q, uint8_t states)
     return selection;
 }
 
+/* A list of a queue's bins includes those of its NAME.dlq. */
+static bool
+is_listed_dlq(const struct bin_selection *s, const char *source)
+{
+    size_t size = strlen(s->sources[0]);
+    return s->permissions == ACCESS_TO_SEE && strncmp(source, s->sources[0], size) == 0 &&
+           strcmp(source + size, SUBSCRIPTION_DLQ_SUFFIX) == 0;
+}
+
 static bool
 is_selected(const struct command *command, const struct bin_selection *s, const struct queue *q)
 {
     const struct bin *bin = q->bin;
-    bool is_second = strcmp(bin->source_name, s->sources[1]) == 0;
+    bool is_second =
+        strcmp(bin->source_name, s->sources[1]) == 0 || is_listed_dlq(s, bin->source_name);
     bool is_own = bin->source != 0 && (bin->source == s->own[0] || bin->source == s->own[1]);
     if (s->sources[0][0] != '\0' && !is_second && strcmp(bin->source_name, s->sources[0]) != 0)
         return false;

@@ -80,6 +80,9 @@ handle_trash_list(struct command *command)
     json_object_end(&w);
     if (missing[0] != '\0')
         bytes_put_text(&command->text, missing);
+    else if (page.rows == 0 && !caller_has(command, ACCESS_TO_SEE, ALL_NAMES))
+        bytes_put_text(&command->text, "this key sees no bins: only a rule for all queues of a "
+                                       "virtual host applies to its trash");
     else if (page.rows == 0)
         bytes_printf(&command->text, "the trash has no messages%s%s",
                      o->queue != NULL ? " of " : "", o->queue != NULL ? o->queue : "");
