@@ -49,7 +49,7 @@ name_of_account(const struct state *s, uint64_t account)
 {
     LIST_FOREACH (node, &s->tenants) {
         const struct tenant *t = CONTAINER_OF(node, struct tenant, in_tenants);
-        if (t->account == account)
+        if (t->account == account && t != s->trash.tenant)
             return quota_tenant_name(s, t);
     }
     return (struct tenant_name){""};

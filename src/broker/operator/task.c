@@ -877,6 +877,14 @@ plan_restore(const struct broker *b,
     return q->topic != NULL ? FAILURE_NO_TARGET : FAILURE_NONE;
 }
 
+static enum failure
+plan(struct broker *b, const struct queue *q, const struct task_spec *spec, struct queue_task *task)
+{
+    return task_is_replay(task->kind)   ? plan_replay(b, q, spec, task)
+           : task->kind == TASK_RESTORE ? plan_restore(b, q, spec, task)
+                                        : plan_move(b, q, spec, task);
+}
+
 static void
 copy_filters(const struct task_spec *spec, struct queue_task *task)
 {
@@ -926,9 +934,7 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
         .forbids_expiry = spec->forbids_expiry && !task_has_cursor(spec->kind),
     };
     copy_filters(spec, &task);
-    enum failure code = task_is_replay(task.kind)   ? plan_replay(b, q, spec, &task)
-                        : task.kind == TASK_RESTORE ? plan_restore(b, q, spec, &task)
-                                                    : plan_move(b, q, spec, &task);
+    enum failure code = plan(b, q, spec, &task);
     if (code != FAILURE_NONE)
         return code;
     const struct queue *from = task_source(b->state, q, task_scan_kind(&task));

@@ -37,7 +37,7 @@ has_space(const struct broker *b, uint64_t cost_bytes)
 }
 
 void
-unroutable_keep(struct broker *b, struct slice target, const struct publish_fields *publish)
+unroutable_keep(struct broker *b, struct slice target, struct publish_fields *publish)
 {
     char buffer[STORED_NAME_BYTES + 1];
     const struct slice exchange = find_exchange(b->state, target, buffer);
@@ -57,9 +57,10 @@ unroutable_keep(struct broker *b, struct slice target, const struct publish_fiel
             leader_queue_replicate_ledger(b, leader_queue_use(bin), 1);
         return;
     }
-    struct publish_fields copy = *publish;
+    /* The address of `publish` tells the publisher's node which of its bodies the record has. */
+    struct blob *body = blob_get(publish->body);
     uint64_t required_batch;
-    copy.body = blob_get(publish->body);
-    (void)publish_message(b, leader_queue_use(bin), bin->tenant, &copy, &required_batch);
+    (void)publish_message(b, leader_queue_use(bin), bin->tenant, publish, &required_batch);
+    publish->body = body;
     bin->bin->is_changed = b->state->trash.is_changed = true;
 }

@@ -13,6 +13,6 @@ struct broker;
 /* Stores a copy of an unroutable message in its exchange's bin, or does nothing if the trash does not
  * accept it or has no space. `target` is the name of the send's transaction_target. The caller keeps its
  * reference to publish->body, and must have pinned or tied the batch. */
-void unroutable_keep(struct broker *b, struct slice target, const struct publish_fields *publish);
+void unroutable_keep(struct broker *b, struct slice target, struct publish_fields *publish);
 
 #endif

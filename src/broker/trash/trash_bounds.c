@@ -69,9 +69,12 @@ visit_bins(struct broker *b)
     return is_complete;
 }
 
+/* A queue that is purged again and again counts as new, so that it displaces no other source. */
 static uint64_t
 source_age_ms(const struct queue *bin)
 {
+    if (bin->bin->cause == TRASH_PURGED && bin_is_superseded(bin))
+        return 0;
     return excess_u64(bin->created_ms, bin->bin->source_created_ms);
 }
 

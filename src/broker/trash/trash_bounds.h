@@ -3,7 +3,7 @@
  *
  * A bin is deleted if it is empty or older than BIN_KEEP_MS, if the disks are full, or if it has
  * resident messages while memory is short and page-out cannot run. Above TRASH_BINS_KEPT bins, the bin
- * whose source was youngest is deleted. If the segments exceed disk_space_trash_max_bytes() or their
+ * whose source was youngest, or was purged again, is deleted. If the segments exceed disk_space_trash_max_bytes() or their
  * number exceeds its limit, the source that has the most loses its oldest segments.
  *
  * Leader only, and core thread only. */

@@ -54,15 +54,21 @@ compare_with_key(const void *wanted, const struct tree_node *node)
                : slice_compare(key->source_name, slice_from_text(bin->source_name));
 }
 
+static struct bin_key
+key_of(const struct queue *q)
+{
+    return (struct bin_key){.source = q->bin->source,
+                            .source_name = slice_from_text(q->bin->source_name),
+                            .cause = q->bin->cause,
+                            .is_dead = q->bin->is_dead};
+}
+
 /* Sorts the newest bin of each key first. */
 static int
 compare_keys(const struct tree_node *a, const struct tree_node *b)
 {
     const struct queue *q = CONTAINER_OF(a, struct queue, in_names);
-    const struct bin_key key = {.source = q->bin->source,
-                                .source_name = slice_from_text(q->bin->source_name),
-                                .cause = q->bin->cause,
-                                .is_dead = q->bin->is_dead};
+    const struct bin_key key = key_of(q);
     int order = compare_with_key(&key, b);
     return order != 0 ? order
                       : compare_u64(CONTAINER_OF(b, struct queue, in_names)->number, q->number);
@@ -157,6 +163,14 @@ bins_find_open(const struct state *s, const struct bin_key *key, uint64_t now_ms
     uint64_t period_ms = key->cause < TRASH_PURGED ? BIN_RULE_PERIOD_MS : BIN_BULK_PERIOD_MS;
     return now_ms < bin->created_ms + period_ms && bin->ledger.removed[REMOVED_MOVED] == 0 ? bin
                                                                                            : NULL;
+}
+
+bool
+bin_is_superseded(const struct queue *bin)
+{
+    const struct tree_node *newer = tree_prev(&bin->in_names);
+    const struct bin_key key = key_of(bin);
+    return newer != NULL && compare_with_key(&key, newer) == 0;
 }
 
 bool

@@ -144,6 +144,18 @@ test("persistent publishes that a direct exchange cannot route are kept, and no 
   assert.equal(await ch.get("early"), false);
 });
 
+test("a follower replicates the unroutable publishes that it has forwarded", { timeout: 45000 }, async () => {
+  const leader = await t.cluster.waitLeader();
+  t.node = leader % 3;
+  const third = String(((leader + 1) % 3) + 1);
+  await t.cluster.command("kill", third);
+  const ch = await open();
+  // A node that cannot find a body drops the entry, and gets it again only with the next heartbeat.
+  for (let i = 0; i < 60; i++) await publish(ch, "", "large", "x".repeat(1000), PERSISTENT);
+  await t.cluster.command("start", third);
+  assert.equal((await t.json("trash delete amq.default --filter routing-key=large --yes")).deleted, 60);
+});
+
 test("no client and no other command finds a bin", async () => {
   await fill("hidden", bodies("one"));
   const [bin] = (await t.json("msg purge hidden --yes")).bins;
@@ -188,7 +200,7 @@ test("a restore continues after a failover, and does not take what fails again m
   await t.json("msg purge slow --yes");
   const { task } = await t.json("trash restore slow --all --rate 20 --no-wait");
   await until(async () => (await t.show("slow")).messages > 0);
-  await t.refused(EXIT.exists, /a restore could bring/, "msg purge slow --filter match=5 --yes");
+  await t.refused(EXIT.refused, /a restore could bring/, "msg purge slow --filter match=5 --yes");
   const { purged } = await t.json("msg purge slow --yes");
   await t.failOver();
   assert.equal((await t.json(`task watch ${task}`)).moved, 60);

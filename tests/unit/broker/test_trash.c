@@ -5,6 +5,7 @@
 #include "broker/core/internal.h"
 #include "broker/operator/operate.h"
 #include "broker/operator/task.h"
+#include "queue/message/bulk.h"
 #include "queue/trash/trash.h"
 
 #include <stdio.h>
@@ -141,6 +142,22 @@ START_TEST(many_short_lived_queues_do_not_displace_an_old_one)
 }
 END_TEST
 
+START_TEST(a_queue_that_is_purged_every_minute_does_not_displace_a_younger_one)
+{
+    struct bulk_result result;
+    for (unsigned i = 0; i < TRASH_BINS_KEPT + 5; i++) {
+        tick(BIN_BULK_PERIOD_MS);
+        publish(&w, (struct publication){i});
+        ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"),
+                                     &(struct bulk){.states = BULK_STATE_WAITING}, false, &result),
+                         ST_OK);
+    }
+    delete_backlog("young", 3);
+    ck_assert_uint_eq(w.state->trash.bins.count, TRASH_BINS_KEPT);
+    ck_assert_uint_eq(count_of("young"), 3);
+}
+END_TEST
+
 Suite *
 suite_trash(void)
 {
@@ -155,6 +172,7 @@ suite_trash(void)
     tcase_add_test(tc, a_bin_ends_after_eight_days);
     tcase_add_test(tc, the_largest_source_yields_to_a_filling_disk);
     tcase_add_test(tc, many_short_lived_queues_do_not_displace_an_old_one);
+    tcase_add_test(tc, a_queue_that_is_purged_every_minute_does_not_displace_a_younger_one);
     suite_add_tcase(suite, old);
     suite_add_tcase(suite, tc);
     return suite;

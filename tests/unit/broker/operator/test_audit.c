@@ -158,7 +158,8 @@ START_TEST(A1_an_event_commits_atomically_with_its_action)
     }
     world_commit_one(&w);
     fail_over(&w);
-    expect(audit(&w, &OPERATOR), 1, "{'lease-secs':7}}],'last':2,'more':false");
+    expect(audit(&w, &OPERATOR), 1,
+           "{'lease-secs':7,'previous':{'lease-secs':30}}}],'last':2,'more':false");
     fixture_end(&w);
 }
 END_TEST
