@@ -154,8 +154,7 @@ remember_past(const struct broker *b, const struct queue *q, struct policy_effec
     const uint64_t ttl_ms = effect->settings[SETTING_MESSAGE_TTL_MS];
     struct bytes map = {0};
     bytes_put_slice(&map, blob_slice(effect->metadata));
-    if (ttl_ms != q->settings[SETTING_MESSAGE_TTL_MS] &&
-        !metadata_has(metadata_slice(q->metadata), METADATA_AWAITS_POLICIES))
+    if (ttl_ms != q->settings[SETTING_MESSAGE_TTL_MS] && !deletion_awaits_policies(q))
         earlier_ttl_add(q, ttl_ms, b->clock.time_ms, &map);
     note_dropping_policy(b, q, &map);
     blob_put(effect->metadata);

@@ -63,10 +63,11 @@ archive_warning(const struct queue *q, const uint64_t *values)
                : NULL;
 }
 
-static bool
-awaits_policies(const struct queue *q)
+bool
+deletion_awaits_policies(const struct queue *q)
 {
-    return metadata_has(metadata_slice(q->metadata), METADATA_AWAITS_POLICIES);
+    return metadata_has(metadata_slice(q->metadata), METADATA_AWAITS_POLICIES) &&
+           q->counts.in_flight == 0 && ledger_removed(q, REMOVED_ACKED) == 0;
 }
 
 /* Returns true if a shorter time to live may remove the pending messages of q. New metadata comes from
@@ -77,9 +78,8 @@ expires_pending(const struct queue *q, struct blob *metadata)
 {
     if (metadata == q->metadata || earlier_ttl_is_extended(q))
         return true;
-    return awaits_policies(q) &&
-           (q->settings[SETTING_MESSAGE_TTL_MS] != SETTING_NO_LIMIT || q->counts.in_flight > 0 ||
-            ledger_removed(q, REMOVED_ACKED) > 0 ||
+    return deletion_awaits_policies(q) &&
+           (q->settings[SETTING_MESSAGE_TTL_MS] != SETTING_NO_LIMIT ||
             !forward_target_get(q->name, metadata_slice(metadata), &(struct forward_target){0}));
 }
 
@@ -113,7 +113,8 @@ compare_rules(const struct queue *q, const struct queue *changed)
         return "pending messages that reach the delivery limit will be deleted";
     if (deletes(changed, DEAD_NACK) && !deletes(q, DEAD_NACK))
         return "pending messages that a consumer rejects will be deleted";
-    if (values[SETTING_MESSAGE_TTL_MS] < q->settings[SETTING_MESSAGE_TTL_MS] && !awaits_policies(q))
+    if (values[SETTING_MESSAGE_TTL_MS] < q->settings[SETTING_MESSAGE_TTL_MS] &&
+        !deletion_awaits_policies(q))
         return "pending messages keep their time to live, and later ones expire sooner once those "
                "are gone";
     return NULL;

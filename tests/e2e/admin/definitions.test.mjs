@@ -568,6 +568,22 @@ test("a run that is refused later prints what it has stored, and the corrected f
   await removeDelayQueues(original, "billing", "mail");
 });
 
+test("a queue from a refused run keeps its backlog under a later time to live, once it has had a consumer", async () => {
+  const original = await exported();
+  await apply(delayQueues(["billing", 600000]));
+  const steps = [() => ctl("pub late --queue billing-retry")];
+  const first = await applyWithHook(delayQueues(["billing", 600000, "biling"], ["mail", 1]), () => steps.shift()?.());
+  assert.match(first.err, /partly applied/);
+  for (const body of ["done", "pending"]) ctl(`pub ${body} --queue mail`);
+  const key = JSON.parse(readFileSync(join(cluster.dir, "access-key.json"), "utf8"));
+  await ok(run(tool, ["sub", "mail", "--count", "1", ...using(key)]));
+  const expiring = { name: "short", vhost: "/", pattern: "^mail$", definition: { "message-ttl": 1 } };
+  const { err } = await definitions("apply", write({ vhosts: [{ name: "/" }], policies: [expiring] }));
+  assert.equal(ctl("queue show mail").messages, 1);
+  assert.match(err, /in mail, pending messages keep their time to live/);
+  await removeDelayQueues(original, "billing", "mail");
+});
+
 test("a large file survives an interruption, a lost reply and a failover", async () => {
   const original = await exported();
   const file = structuredClone(original);
