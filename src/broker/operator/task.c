@@ -25,6 +25,7 @@
 #include "broker/operator/match.h"
 #include "broker/publish/admission.h"
 #include "broker/tenant/admin_ops.h"
+#include "broker/tenant/storage_quota.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/keys.h"
 #include "queue/record/record_check.h"
@@ -265,6 +266,16 @@ task_runners_cancel_replays(struct broker *b, const struct subscription *sub)
 
 /* --- Steps --- */
 
+/* No quota counts the trash, so a restore charges a message to its publisher again. */
+static bool
+exceeds_quota(const struct broker *b, const struct message *m)
+{
+    if (m->queue->bin == NULL)
+        return false;
+    const struct tenant *publisher = tenant_of_account(b->state, m->fields.account);
+    return publisher != NULL && message_cost_bytes(m) > storage_quota_left(b, publisher);
+}
+
 /* Adds m to *added, and checks that the queue `to` has space for the sum. */
 static enum failure
 check_capacity(const struct step *step,
@@ -274,6 +285,8 @@ check_capacity(const struct step *step,
 {
     if (queue_is_frozen(to))
         return FAILURE_MOVING;
+    if (exceeds_quota(step->b, m))
+        return FAILURE_QUOTA_STORED_BYTES;
     addition_add(added, message_cost_bytes(m), message_length_bytes(m));
     if (to == m->queue)
         added->size.messages = added->size.memory_bytes = 0;
