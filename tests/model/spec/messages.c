@@ -115,7 +115,11 @@ start_clocks(struct copy *c)
 {
     uint64_t now_ms = model.now_ms, queue_delay_ms = c->queue->settings[DELAY];
     if (c->cause == MOVED) {
+        /* A dead letter that is restored to its dead-letter queue is still held for its source. */
+        bool is_stopped = c->is_expiration_stopped;
         restart(c, c->due_ms);
+        c->is_expiration_stopped = is_stopped;
+        c->ttl_end_ms = is_stopped ? UNLIMITED : c->ttl_end_ms;
     } else if (c->cause == DEAD_LETTERED) {
         c->due_ms = c->entered_ms = now_ms;
         c->content.died_in = 0;

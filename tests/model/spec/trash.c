@@ -16,7 +16,7 @@ struct trashed {
     struct copy copy; /* The message as it has left copy.queue, which may be an exchange. */
     unsigned causes;  /* A bit for each cause that its bin may have. */
     uint64_t bin, since_ms;
-    bool is_promised; /* A running restore must take it or report it. */
+    uint32_t promised; /* The queues whose running restores must take it or report it. */
 };
 
 static struct trashed *owed, *kept;
@@ -160,6 +160,7 @@ restore(const struct copy *c, struct object *to)
     struct copy *restored = owe(to, &c->content, MOVED);
     restored->first_id = c->first_id;
     restored->source = to == c->queue ? c->source : NULL;
+    restored->is_expiration_stopped = restored->source != NULL && c->is_expiration_stopped;
     restored->due_ms = c->state == DEAD ? 0 : c->ready_ms;
 }
 
@@ -218,7 +219,7 @@ trash_begin_restore(const struct line *l)
     to->tasks[DO_RESTORE] = (struct task){true, .other = source};
     to->accepts_expiry |= line_has(l, "--yes");
     for (struct trashed *t = kept; t != NULL; t = t->next)
-        t->is_promised |= t->copy.queue == source;
+        t->promised |= t->copy.queue == source ? to->bit : 0;
 }
 
 /* Only a job may stay behind, because its id can be pending again. */
@@ -228,11 +229,11 @@ trash_see_restore_end(const struct object *q, const struct observation *o)
     for (struct trashed *t = kept; t != NULL; t = t->next) {
         if (t->copy.queue != q->tasks[DO_RESTORE].other)
             continue;
-        REQUIRE(!o->is_finished || !t->is_promised ||
+        REQUIRE(!o->is_finished || !(t->promised & q->bit) ||
                     (t->copy.content.job != 0 && o->remaining > 0),
                 "Honest", "a restore to %s has left message %u in the trash", q->name,
                 t->copy.content.m->serial);
-        t->is_promised = false;
+        t->promised &= ~q->bit;
     }
 }
 
