@@ -160,7 +160,7 @@ restore(const struct copy *c, struct object *to)
     struct copy *restored = owe(to, &c->content, MOVED);
     restored->first_id = c->first_id;
     restored->source = to == c->queue ? c->source : NULL;
-    restored->is_expiration_stopped = restored->source != NULL && c->is_expiration_stopped;
+    restored->is_expiration_stopped = to == c->queue && c->is_expiration_stopped;
     restored->due_ms = c->state == DEAD ? 0 : c->ready_ms;
 }
 
