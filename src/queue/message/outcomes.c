@@ -671,8 +671,12 @@ erase_rows(const struct queue *q, const struct bytes *list, struct bytes *jobs)
             put_u16(row + ROW_TEXTS + 2 * (size_t)OUTCOME_TEXT_PUBLISHER_ID, 0);
             is_changed = true;
         }
-        if (is_changed)
-            overwrite_unused_texts(c);
+        if (!is_changed)
+            continue;
+        overwrite_unused_texts(c);
+        /* outcomes_amend() can move a row to a new chunk, and leave its texts behind. */
+        for (struct outcome_chunk *o = c->older; o != NULL; o = o->row_bytes == 0 ? o->older : NULL)
+            overwrite_unused_texts(o);
     }
 }
 

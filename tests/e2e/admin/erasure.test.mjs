@@ -69,6 +69,14 @@ async function followGuide(place, queue, text) {
   return t.json(`${command.replace("QUEUE", queue).replace("TEXT", text)} --yes`);
 }
 
+test("an erased key is gone although a long reason has moved its outcome", async () => {
+  await t.json("queue create reasons");
+  await t.publish("reasons", [{ body: "b", publisherkey: "PRIVATE-moved" }]);
+  assert.equal((await t.remote("reasons", `sub --count 1 --reject ${"r".repeat(150)}`, "subscriber")).code, 0);
+  assert.equal((await t.json("dlq purge reasons --filter match=PRIVATE-moved --yes")).purged, 1);
+  assert.deepEqual(privateWords(await backup()), []);
+});
+
 test("the security guide erases one customer from queues, dead letters, the trash and outcomes", async () => {
   const personal = (name, i) => ({
     body: "PRIVATE-body",
