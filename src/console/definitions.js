@@ -3,7 +3,7 @@
 import { ApiError, runArguments, runCommand } from "./api.js";
 
 /** @typedef {{ section: string, parent: string, name: string, definition: Record<string, any>, planned?: object }} Item */
-/** @typedef {{ queue: Item, others: Item[], isPaused: boolean }} SavedQueue */
+/** @typedef {{ queue: Item, others: Item[], isPaused: boolean, pausedTopics: string[], users: string[] }} SavedQueue */
 
 /**
  * Returns the items of a section. With `first` and `last`, it reads only the pages that have this range of names.
@@ -35,9 +35,9 @@ async function readSection(section, first, last = first) {
  */
 export async function saveQueue(name) {
   const dlqName = `${name}.dlq`;
-  const [{ paused }, queues, subscriptions, bindings] = await Promise.all([
+  const [{ paused, bindings: links = [] }, queues, subscriptions, bindings] = await Promise.all([
     runCommand("queue/inspect", { name }),
-    readSection("queues", name, dlqName),
+    readSection("queues"),
     readSection("subscriptions", name),
     readSection("bindings"),
   ]);
@@ -50,7 +50,13 @@ export async function saveQueue(name) {
     // The name of a binding is "SOURCE -> DESTINATION KEY".
     ...bindings.filter((item) => item.name.split(" ")[2] === name).map((item) => ({ ...item, name: "" })),
   ];
-  return { queue, others, isPaused: paused };
+  const pausedTopics = /** @type {{ state: string, topic: string }[]} */ (links)
+    .filter(({ state }) => state === "paused")
+    .map(({ topic }) => topic);
+  const users = queues
+    .filter((item) => item.definition.settings?.["dead-letter-queue"] === name)
+    .map((item) => item.name);
+  return { queue, others, isPaused: paused, pausedTopics, users };
 }
 
 /** @type {(item: Item) => Promise<void>} */
@@ -67,18 +73,23 @@ export const queueExists = (name, vhost) =>
   );
 
 /**
- * Creates the queue again, unless its name is in use. Returns the errors of the bindings and other parts that could not
- * be created, because the messages can return without these.
+ * Creates the queue again with its bindings, and makes it the dead-letter queue of its users. A queue that a client has
+ * declared meanwhile keeps its settings. Returns the errors of the other parts, because the messages can return without these.
  *
  * @param {SavedQueue} saved
  * @returns {Promise<string[]>}
  */
-export async function recreateQueue({ queue, others, isPaused }) {
-  if (await queueExists(queue.name)) return [];
-  await define(queue);
-  if (isPaused) await runCommand("queue/pause", { name: queue.name });
+export async function recreateQueue({ queue, others, isPaused, pausedTopics, users }) {
+  const { name } = queue;
   /** @type {string[]} */
   const errors = [];
-  for (const item of others) await define(item).catch((error) => errors.push(error.message));
+  const collect = (/** @type {Error} */ error) => errors.push(error.message);
+  if (await queueExists(name)) errors.push("It was declared again, so check its settings.");
+  else await define(queue);
+  if (isPaused) await runCommand("queue/pause", { name });
+  for (const item of others) await define(item).catch(collect);
+  for (const topic of pausedTopics) await runCommand("subscription/pause", { name, topic }).catch(collect);
+  for (const user of users)
+    await runCommand("queue/set", { name: user, settings: { "dead-letter-queue": name } }).catch(collect);
   return errors;
 }

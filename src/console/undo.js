@@ -55,26 +55,47 @@ async function restoreBins(bins) {
 }
 
 /**
+ * Throws if the bins have more than the purged messages. The purges of one minute share their bins.
+ *
+ * @param {string[]} bins
+ * @param {number} purged
+ */
+async function requireOnlyPurge(bins, purged) {
+  let held = 0;
+  for (const bin of bins) held += (await runCommand("trash/restore", { bin, "dry-run": true })).moved;
+  if (held > purged) throw new ApiError(409, "Undo would also restore the messages of another purge.");
+}
+
+/** @type {() => Promise<boolean>} */
+const hasUnroutable = async () =>
+  (await runCommand("trash/list", {})).bins.some((/** @type {{ source: string }} */ bin) =>
+    bin.source.startsWith("topics/"),
+  );
+
+/**
  * Returns the function for the Undo button, or undefined if the key can undo nothing. `saved` is the result of
  * saveQueue() if the queue was deleted.
  *
  * @param {string} queue
- * @param {{ bins?: string[] }} reply
+ * @param {{ bins?: string[], purged?: number }} reply
  * @param {import("./definitions.js").SavedQueue | null} [saved]
  * @returns {(() => Promise<void>) | undefined}
  */
-export function undoOf(queue, { bins = [] }, saved) {
+export function undoOf(queue, { bins = [], purged }, saved) {
   const mayRestore = bins.every((bin) => may(bin, "manage") && may(queue, "publish"));
-  if (!mayRestore || (bins.length === 0 && !saved)) return undefined;
+  if (!mayRestore || (saved ? !may(queue, "admin") : bins.length === 0)) return undefined;
   return async () => {
     const isStillThere = watchFront();
     showToast(`Restoring ${queue}. Keep this tab open until that has finished.`);
     const notes = [];
     try {
+      if (purged) await requireOnlyPurge(bins, purged);
       const errors = saved ? await recreateQueue(saved) : [];
-      if (errors.length > 0) notes.push(`Some bindings or settings of ${queue} are missing.`, errors[0]);
+      if (errors.length > 0) notes.push(`Some bindings or settings of ${queue} may be missing.`, errors[0]);
       if (isStillThere()) location.assign(route("queue", queue));
       notes.unshift(bins.length > 0 ? await restoreBins(bins) : `Restored ${queue}.`);
+      if (saved && (await hasUnroutable()))
+        notes.push("The Trash page has unroutable messages, which may have been sent to it meanwhile.");
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
       notes.unshift(error.message, "The Trash page has the messages that were not restored.");

@@ -70,6 +70,47 @@ it("undoes the deletion of a busy queue, with its name, arguments, bindings and 
   for (const body of sent) assert.equal(`${(await get(channel, name)).content}`, body);
 });
 
+it("gives a queue that a client has declared again its bindings, and points to what was sent meanwhile", async () => {
+  await channel.assertQueue("busy");
+  await channel.bindQueue("busy", "sales", "open.*");
+  await publish(channel, "sales", "open.eu", "before", PERSISTENT);
+  await tab.visit("queue/shop~busy", "Waiting 1");
+  await tab.click("Delete this queue");
+  await tab.answer(/^Delete it with 1/);
+  await tab.sees("Deleted");
+  await publish(channel, "", "busy", "meanwhile", PERSISTENT);
+  await channel.assertQueue("busy");
+  await tab.click("Undo");
+  await tab.sees(/Restored 1 message\..* unroutable messages/);
+  await publish(channel, "sales", "open.eu", "after", PERSISTENT);
+  assert.equal((await channel.checkQueue("busy")).messageCount, 2);
+  ctl("trash", "delete", "--all", "--yes");
+});
+
+it("reconnects a dead-letter queue, and leaves another purge of the same minute in the trash", async () => {
+  const queue = new Queue(cluster, "queue", "failed");
+  ctl("queue", "create", "work", "dead-letter-queue=failed");
+  const defined = definitions();
+  await tab.visit("queue/failed", "Waiting");
+  await tab.click("Delete this queue");
+  await tab.answer(/^Delete it with 0/);
+  await tab.click("Undo");
+  await tab.sees("Restored failed.");
+  assert.deepEqual(definitions(), defined);
+
+  for (const count of [3, 2]) {
+    ctl("msg", "purge", "failed", "--yes");
+    for (let i = 0; i < count; i++) ctl("pub", "--queue", "failed", "x");
+  }
+  await tab.visit("queue/failed", "Waiting 2");
+  await tab.click("Purge");
+  await tab.answer("Delete 2");
+  await tab.click("Undo");
+  await tab.sees("Undo would also restore the messages of another purge.");
+  assert.equal(queue.show().messages, 0);
+  ctl("trash", "delete", "--all", "--yes");
+});
+
 it("undoes the deletion of a subscription with its dead letters", async () => {
   const topic = new Queue(cluster, "topic", "news");
   const queue = new Queue(cluster, "subscription", "reader", "--topic", "news", "max-deliveries=7");

@@ -295,7 +295,11 @@ store_last_omitted(struct broker *b, struct queue *q, bool is_usage)
         record.stats.lag = last.columns[STATS_LAG];
         memcpy(record.stats.totals, q->stats_totals, sizeof record.stats.totals);
     }
+    /* The row is backdated, so the peaks since the last one belong to the next. */
+    const struct stats_extremes kept = q->extremes;
     stats_add_row(b, q, &record);
+    q->extremes.max_backlog = kept.max_backlog;
+    q->extremes.max_dead = kept.max_dead;
 }
 
 void

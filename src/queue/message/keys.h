@@ -4,7 +4,7 @@
  *            message blocks the later messages of its key.
  *   fair     the next message of the key with the fewest messages in flight, if those
  *            are below key-limit. Among equal keys, the one that has waited longest is
- *            next. A key's wait begins anew with each delivery, so the keys take turns.
+ *            next. A key's wait begins again with each delivery, so the keys take turns.
  *
  * Here, `fair` also stands for `limit` and `auto`. A message without a key counts as having a
  * unique key.
