@@ -7,7 +7,6 @@
 
 #include "base/mem.h"
 #include "base/minmax.h"
-#include "queue/trash/trash_fields.h"
 #include "rpc/api_request.h"
 #include "rpc/client_batch.h"
 #include "rpc/reattach.h"
@@ -255,7 +254,7 @@ code_transaction(struct codec *c, struct transaction *t)
     for (uint32_t i = 0; i < t->send_count; i++) {
         CODE(c, t->sends[i].target);
         code_publish(c, &t->sends[i].publish);
-        if (t->has_send_results && code_has(c, TRASH_SINCE, false))
+        if (t->has_send_results && code_has(c, 2, false))
             CODE(c, t->sends[i].is_kept);
         if (t->has_routes && !CODE_UP_TO(c, t->sends[i].is_lookup, t->is_plain_publish))
             code_blob(c, &t->sends[i].route);

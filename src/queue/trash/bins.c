@@ -1,5 +1,5 @@
 /* Allocates, indexes and finds the bins of the trash. */
-#include "queue/trash/trash.h"
+#include "queue/trash/bins.h"
 
 #include "base/mem.h"
 #include "base/reserved_name.h"
@@ -8,7 +8,7 @@
 #include "queue/shared_settings.h"
 #include "queue/snapshot/digest.h"
 #include "queue/tenant/tenant.h"
-#include "queue/trash/bins.h"
+#include "queue/trash/trash.h"
 
 #include <inttypes.h>
 #include <stdio.h>
