@@ -189,7 +189,7 @@ unframe(struct bench *b, int conn)
 static inline void
 parse(struct bench *b, uint64_t conn, enum login_role role)
 {
-    const struct request_source speaker = {conn, role, QUEUE_DISTRIBUTE, false};
+    const struct request_source speaker = {conn, .role = role, .type = QUEUE_DISTRIBUTE};
     if (b->uses_batches && !ws_batch_parse(&speaker, b->payloads[0], &b->requests))
         fail("out of memory");
     for (int i = 0; !b->uses_batches && i < GROUP; i++) {
@@ -252,7 +252,7 @@ write_json(struct bench *b, const struct rpc_msg *rpc)
     static const struct reply_names names = {.instance_type = "self-hosted", .region = "local"};
     size_t begin = ws_encode_begin(&b->written);
     if (rpc->kind == RPC_DELIVERY)
-        delivery_format(CONTAINER_OF(rpc, const struct delivery, rpc), true, &b->written);
+        delivery_format(CONTAINER_OF(rpc, const struct delivery, rpc), &b->written);
     else
         reply_format(CONTAINER_OF(rpc, const struct request, rpc), &names, &b->written);
     ws_encode_end(&b->written, begin, WS_TEXT);

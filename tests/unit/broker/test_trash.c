@@ -147,7 +147,7 @@ START_TEST(a_queue_that_is_purged_every_minute_does_not_displace_a_younger_one)
     struct bulk_result result;
     for (unsigned i = 0; i < TRASH_BINS_KEPT + 5; i++) {
         tick(BIN_BULK_PERIOD_MS);
-        publish(&w, (struct publication){i});
+        publish(&w, (struct publication){.serial = i});
         ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"),
                                      &(struct bulk){.states = BULK_STATE_WAITING}, false, &result),
                          ST_OK);
