@@ -575,8 +575,9 @@ test("a queue from a refused run keeps its backlog under a later time to live, o
   const first = await applyWithHook(delayQueues(["billing", 600000, "biling"], ["mail", 1]), () => steps.shift()?.());
   assert.match(first.err, /partly applied/);
   for (const body of ["done", "pending"]) ctl(`pub ${body} --queue mail`);
-  const key = JSON.parse(readFileSync(join(cluster.dir, "access-key.json"), "utf8"));
-  await ok(run(tool, ["sub", "mail", "--count", "1", ...using(key)]));
+  const key = ctl("key create mailer --allow mail:consume");
+  await until(async () => (await run(tool, ["sub", "mail", "--count", "1", ...using(key)])).code === 0);
+  ctl("key delete mailer --yes");
   const expiring = { name: "short", vhost: "/", pattern: "^mail$", definition: { "message-ttl": 1 } };
   const { err } = await definitions("apply", write({ vhosts: [{ name: "/" }], policies: [expiring] }));
   assert.equal(ctl("queue show mail").messages, 1);
