@@ -1,5 +1,5 @@
 // The Trash screen, which lists the bins with their actions, and the screen with the messages of one bin.
-import { ApiError, may, runCommand } from "./api.js";
+import { ApiError, may, maySee, runCommand } from "./api.js";
 import { queueExists } from "./definitions.js";
 import { h } from "./dom.js";
 import { mayRead, preview, searchPlaces } from "./find.js";
@@ -66,6 +66,7 @@ const fetchBins = (queue) => fetchRows("trash/list", "bins", { queue, count: MAX
  * @returns {Promise<number>}
  */
 export async function countTrash(queue) {
+  if (!maySee(queue.replace(/[^~]*$/, "_amqp.trash."))) return 0;
   const { rows } = await fetchBins(queue).catch(() => ({ rows: [] }));
   return rows.filter(({ source }) => source === queue).reduce((sum, bin) => sum + bin.messages, 0);
 }

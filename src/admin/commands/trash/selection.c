@@ -45,14 +45,16 @@ command_select_bins(struct command *command,
     const char *scope = o->bin != NULL                         ? o->bin
                         : o->queue != NULL || o->vhost != NULL ? any_bin
                                                                : ALL_NAMES;
-    /* A list omits what the caller may not see, but an erasure must not skip anything silently. */
-    if (permissions != ACCESS_TO_SEE && !caller_has(command, permissions, scope)) {
+    /* A general list omits what the caller may not see, but an erasure must skip nothing silently. */
+    bool is_filtered = permissions == ACCESS_TO_SEE && o->queue == NULL;
+    if (!is_filtered && !caller_has(command, permissions, scope)) {
         command_refuse(command, FAILURE_DENIED,
-                       "the command requires the manage permission on all queues of %s",
+                       "the command requires the %s permission on all queues of %s",
+                       permissions == ACCESS_TO_SEE ? "monitor" : "manage",
                        strcmp(scope, ALL_NAMES) == 0 ? "the cluster" : "the virtual host");
         return false;
     }
-    if (permissions != ACCESS_TO_SEE && !caller_require(command, permissions, scope))
+    if (!is_filtered && !caller_require(command, permissions, scope))
         return false;
     if (o->bin == NULL)
         return true;
