@@ -174,9 +174,10 @@ test(
         if (c.machine) document(r, name(c));
         else {
           // These commands read their file before they connect.
-          const expected = ["restore", "diff", "apply"].includes(c.verb)
-            ? [EXIT.notFound]
-            : [EXIT.unreachable, EXIT.usage, EXIT.failed];
+          const expected =
+            ["restore", "diff", "apply"].includes(c.verb) && c.noun !== "trash"
+              ? [EXIT.notFound]
+              : [EXIT.unreachable, EXIT.usage, EXIT.failed];
           assert.ok(expected.includes(r.status), `${name(c)} ${transport}: ${r.status} ${r.stderr}`);
           document(r, name(c));
         }

@@ -33,7 +33,7 @@ const output = async (command) => (await reader.run(command)).join("\n");
 /** @type {(name: string) => Promise<Record<string, number>>} */
 const show = async (name) => JSON.parse(await output(`holdfastctl queue show ${name} --json`));
 /** @type {(queue: string, count: number) => Promise<string[]>} */
-const take = (queue, count) => reader.run(`timeout 60 holdfastctl sub ${queue} --count ${count}`);
+const take = (queue, count) => reader.run(`holdfastctl sub ${queue} --count ${count} --timeout 60`);
 
 /**
  * Starts a program that is killed at the end of the test.

@@ -41,7 +41,7 @@ async function fill(queue) {
     assert.ok(paged_messages > 200 && status.resident_bytes < 3 * BUDGET);
     assert.deepEqual(
       status.nodes.map((node) => node.file_bytes),
-      ALL.map(() => status.disk_bytes),
+      ALL.map(() => status.disk_bytes + status.trash_bytes),
     );
     return readdirSync(directory(1))
       .filter((file) => parseInt(file, 10) === number)
