@@ -48,11 +48,13 @@ export const ADMIN_TOUR = {
     await api.ok("task/cancel", { id: run });
     await api.ok("task/show", { id: run });
     for (const name of ["task/list", "queue/list", "login/list", "overview/show"]) await api.ok(name);
-    await api.ok("msg/purge", { queue, all: true });
-    const [{ bin }] = (await api.ok("trash/list", { queue })).bins;
-    await api.ok("trash/restore", { bin, "dry-run": true });
-    await api.ok("trash/restore", { bin, to: "other", count: 1 });
-    await api.ok("trash/delete", { queue, all: true, "dry-run": true });
+    // The reply has no bins in format version 1.
+    for (const bin of (await api.ok("msg/purge", { queue, all: true })).bins?.slice(-1) ?? []) {
+      await api.ok("trash/list", { queue });
+      await api.ok("trash/restore", { bin, "dry-run": true });
+      await api.ok("trash/restore", { bin, to: "other", count: 1 });
+      await api.ok("trash/delete", { queue, all: true, "dry-run": true });
+    }
     await api.ok("login/rotate", { queue: "other", role: "admin", keep: 10 });
     await api.ok("queue/show", { name: "other" });
     await api.ok("queue/delete", { name: "other" });
@@ -130,8 +132,9 @@ export const ADMIN_TOUR = {
     await api.ok("queue/create", { name: "deep" });
     for (let i = 0; i < 20; i++)
       await api.administer("deep", { cmd: "addmsg", body: "x".repeat(10000), durability: 1 });
-    await until(async () => (await api.ok("backlog/status")).queues.length > 0);
-    const file = await until(() => readdirSync(`${api.cluster.info.nodes[api.nodeId - 1].dir}/data/backlog`)[0]);
+    const { number } = await until(async () => (await api.ok("backlog/status")).queues.find((q) => q.queue === "deep"));
+    const dir = `${api.cluster.info.nodes[api.nodeId - 1].dir}/data/backlog`;
+    const file = await until(() => readdirSync(dir).find((name) => parseInt(name, 10) === number));
     assert.equal((await api.ok("backlog/drop", { file })).dropped, 0);
     await api.ok("queue/delete", { name: "deep" });
   },
