@@ -90,6 +90,7 @@ test("a node without a backlog on disk releases the memory in which it has read 
   const before = heapKiB();
   publish(cluster, 1);
   cluster.ctl(1, "msg", "purge", "--queue", "demo", "--yes");
+  cluster.ctl(1, "trash", "delete", "--all", "--yes");
   cluster.run("kill", "1");
   const start = [join(root, "deploy", "local-cluster"), "start", "1", "--dir", cluster.dir];
   execFileSync("python3", ["-c", WITHOUT_HUGE_PAGES, ...start], { timeout: 60000 });
