@@ -87,7 +87,7 @@ check_decoding(struct slice entry)
     bool can_encode = !entry_has_skipped(entry); /* A skipped record decodes as a NOOP. */
     enum status status = entry_open(&reader, entry);
     if (status == ST_OK)
-        entry_begin(&again, FORMAT_VERSION_CURRENT, reader.timestamp_ms);
+        entry_begin(&again, entry.data[1], reader.timestamp_ms); /* The same format version. */
     if (status == ST_OK && reader.is_sync)
         entry_set_sync(&again);
     while (status == ST_OK && (status = entry_next(&reader, &record)) == ST_OK) {
