@@ -46,6 +46,9 @@ digest_outcomes(const struct queue *q, uint64_t after_ms)
 void
 sim_check_outcomes(struct sim *s, const struct sim_node *leader, const struct sim_node *n)
 {
+    /* Each node erases when its next snapshot begins. */
+    outcomes_erase_noted(replica_state(leader->replica));
+    outcomes_erase_noted(replica_state(n->replica));
     LIST_FOREACH (node, &replica_state(leader->replica)->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         const struct queue *copy = state_queue(replica_state(n->replica), q->number);

@@ -120,13 +120,12 @@ record_drop(struct sim *s, struct model_segment *g, bool is_final, struct log_po
 
 /* Returns true if the job was in a segment. */
 static bool
-record_job_deleted(struct sim *s, const uint8_t *hash, struct log_position at)
+record_job_deleted(struct sim *s, uint64_t queue, const uint8_t *hash, struct log_position at)
 {
     LIST_FOREACH (node, &s->segments->needed) {
         struct model_segment *g = needed_segment(node);
         for (struct model_message *m = g->messages; m < g->messages + g->count; m++) {
-            if (g->owner >= BIN_FIRST_NUMBER || !message_owns_job_id(&m->message) ||
-                !is_in_segment(s, m) ||
+            if (g->owner != queue || !message_owns_job_id(&m->message) || !is_in_segment(s, m) ||
                 memcmp(message_job_id(&m->message).data, hash, JOB_HASH_BYTES) != 0)
                 continue;
             m->left = at;
@@ -147,7 +146,7 @@ record_change(struct sim *s, const struct record *record, struct log_position at
     if (record->type == RECORD_PAGE_IN)
         return record_page_in(s, &record->page_in, at);
     if (record->type == RECORD_JOBS_DELETE) /* A record with several hashes deletes no message. */
-        return record_job_deleted(s, record->jobs.data, at);
+        return record_job_deleted(s, record->queue, record->jobs.data, at);
     if (record->type == RECORD_SEGMENT_DROP)
         for (size_t i = 0; i < record->segments.size; i += sizeof(uint64_t))
             record_drop(s, segment_model_find(s, get_u64(record->segments.data + i)),
