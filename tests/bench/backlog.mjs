@@ -23,6 +23,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { Client, Cluster, program, root, sleep, until } from "../e2e/lib/harness.mjs";
 import { HttpConnection, sqsRequest } from "../e2e/lib/sqs_smq.mjs";
+import { isRunning } from "../e2e/lib/usage.mjs";
 import { median } from "./shapes/lib.mjs";
 
 const text = (fallback) => ({ type: "string", ...(fallback && { default: fallback }) });
@@ -63,13 +64,6 @@ const report = (name, result, target = "", isMet = undefined) =>
 // ---- Processes
 
 const stat = (pid) => readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1].split(" ");
-function isRunning(pid) {
-  try {
-    return !"ZX".includes(stat(pid)[0]);
-  } catch {
-    return false;
-  }
-}
 /** Returns the wall-clock time at which a process started, in milliseconds. */
 const startedAt = (pid) =>
   Date.now() - (Number(readFileSync("/proc/uptime", "utf8").split(" ")[0]) - Number(stat(pid)[19]) / TICKS) * 1000;

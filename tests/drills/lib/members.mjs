@@ -19,6 +19,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { parseArgs, promisify } from "node:util";
 import { NEW_KEY } from "../../e2e/lib/harness.mjs";
+import { isRunning } from "../../e2e/lib/usage.mjs";
 import { poll, run } from "./support/cluster.mjs";
 import { Load } from "./support/load.mjs";
 
@@ -78,13 +79,6 @@ function command(node, ...words) {
     ),
   );
 }
-const isRunning = (pid) => {
-  try {
-    return !"ZX".includes(readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1][0]);
-  } catch {
-    return false;
-  }
-};
 function start(node) {
   const log = openSync(join(node.dir, "log"), "a");
   const child = spawn(program("server", "holdfastd"), ["--config", node.config], {
@@ -181,6 +175,8 @@ async function step(name, gapMs, fn) {
     await fn();
   } catch (error) {
     expect(false, `${name}: ${error.message}`);
+    for (const node of live().filter((n) => !isRunning(n.pid)))
+      print(`  node ${node.id} has exited:\n${readFileSync(join(node.dir, "log"), "utf8").slice(-1500)}`);
   }
   await sleep(300);
   print(

@@ -1,4 +1,4 @@
-// Reads a process's memory and CPU usage from /proc.
+// Reads a process's state, memory and CPU usage from /proc.
 import { readFileSync, readdirSync, writeFileSync } from "node:fs";
 
 const statusKiB = (pid, name) =>
@@ -19,4 +19,14 @@ export function processorUs(pid) {
     (us, task) => us + parseInt(readFileSync(`/proc/${pid}/task/${task}/schedstat`, "utf8"), 10) / 1000,
     0,
   );
+}
+
+/** Returns true until all threads of the process have ended. Its main thread can be a zombie while another one, which waits
+ * for the disk, still holds the locks and ports. */
+export function isRunning(pid) {
+  try {
+    return !/^State:\s+[ZX].*^Threads:\s+[01]$/ms.test(readFileSync(`/proc/${pid}/status`, "utf8"));
+  } catch {
+    return false;
+  }
 }
