@@ -279,6 +279,24 @@ schedule(struct exporter *e, struct tree *cursors, struct segment_cursor *c)
     }
 }
 
+/* Writes a message of the segment g. A released job must not take the id from its successor. */
+static void
+put_from_segment(struct exporter *e,
+                 uint8_t index,
+                 const struct backlog_segment *g,
+                 const struct stored_message *stored)
+{
+    struct queue *q = state_queue(e->state, g->queue);
+    if (!job_index_is_released(q, g->id, stored->number)) {
+        put_stored(e, index, g->id, &stored->message, stored->encoded);
+        return;
+    }
+    struct message *m = stored_message_load(q->state, q, stored);
+    m->delivery.has_lost_job_id = true;
+    put_resident(e, index, m);
+    stored_message_unload(q->state, m);
+}
+
 /* Writes the paged-out messages that sort before `limit`, or all of them if it is NULL. */
 static void
 put_paged(struct exporter *e, uint8_t index, struct tree *cursors, const struct merge_key *limit)
@@ -289,7 +307,7 @@ put_paged(struct exporter *e, uint8_t index, struct tree *cursors, const struct 
             CONTAINER_OF(tree_first(cursors), struct segment_cursor, in_cursors);
         if ((limit != NULL && compare_keys(&c->key, limit) >= 0) || !read_stored(e, c, &stored))
             return;
-        put_stored(e, index, c->segment->id, &stored.message, stored.encoded);
+        put_from_segment(e, index, c->segment, &stored);
         tree_remove(cursors, &c->in_cursors);
         c->offset += stored.encoded.size;
         schedule(e, cursors, c);

@@ -20,6 +20,7 @@ struct model_message {
      * segment. The index is 0 if there is no such entry yet. */
     struct log_position out;
     struct log_position left;
+    struct log_position released; /* The entry that took its job id (queue/jobs/job_index.h). */
     /* One bit for each node that had a durable copy at the last check. */
     uint8_t holders;
 };

@@ -11,6 +11,7 @@
 #include "broker/delivery/withdraw.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/outcomes.h"
+#include "queue/trash/trash.h"
 
 #include <string.h>
 
@@ -68,12 +69,15 @@ pending_job_delete(struct broker *b,
         /* The job may be the message for which the pager had no memory. */
         backlog_find(lq->queue, segment)->leader.refused_bytes = 0;
         struct bytes deletion = {0};
-        job_deletion_put(&deletion, job_id, removal);
+        bool is_released = job_index_is_expired(lq->queue, job, b->clock.time_ms) &&
+                           trash_accepts(lq->queue, TRASH_EXPIRED);
+        job_deletion_put(&deletion, job_id, is_released ? REMOVED_EXPIRED : removal);
         propose(
             b, lq, true,
             &(struct record){.type = RECORD_JOBS_DELETE, .jobs = {deletion.data, deletion.size}});
         bytes_fini(&deletion);
-        compaction_hurry(b, lq, segment);
+        if (!is_released)
+            compaction_hurry(b, lq, segment);
     }
     selective_wake(lq);
     dispatch_soon(b, lq);

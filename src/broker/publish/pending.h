@@ -39,7 +39,7 @@ struct pending_job
 pending_job_find(const struct broker *b, const struct queue *q, const uint8_t *hash);
 
 /* Deletes the message that owns a stored job id. The message must exist. If it is in flight, its
- * delivery is withdrawn. The batch must be pinned. */
+ * delivery is withdrawn. An expired job on disk may only be released. The batch must be pinned. */
 void pending_job_delete(struct broker *b,
                         struct leader_queue *lq,
                         struct slice job_id,

@@ -629,6 +629,8 @@ backlog_page_in(struct state *s,
     assert(fault == NULL && "the PAGE_IN record does not match its segment");
     install(s, q, &update);
     while (stored_message_next(&rest, page->segment, &stored) == ST_OK) {
+        if (stored.job.size > 0 && job_index_is_released(q, page->segment, stored.number))
+            stored.message.delivery.has_lost_job_id = true;
         struct message *m = backlog_make_resident(s, q, &stored);
         if (m == NULL) /* The discarded copy may have held its key back. */
             keys_segment_changed(q, stored.key);

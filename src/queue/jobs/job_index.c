@@ -13,6 +13,7 @@
 #include "queue/snapshot/snapshot_format.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/stats_extremes.h"
+#include "queue/trash/trash.h"
 #include "queue/undo_records.h"
 #include "queue/work_steps.h"
 
@@ -74,6 +75,23 @@ job_index_find(const struct queue *q, const uint8_t *hash)
 {
     const struct job_entry *job = lookup(q, hash);
     return job == NULL || job_index_is_stale(q, job) ? NULL : job;
+}
+
+/* Stores what the entry of a released job has instead of a hash. Segment ids are random. */
+static void
+put_place(uint8_t hash[JOB_HASH_BYTES], uint64_t segment, uint32_t number)
+{
+    static_assert(JOB_HASH_BYTES == sizeof segment + sizeof number);
+    put_u64(hash, segment);
+    put_u32(hash + sizeof segment, number);
+}
+
+bool
+job_index_is_released(const struct queue *q, uint64_t segment, uint32_t number)
+{
+    uint8_t place[JOB_HASH_BYTES];
+    put_place(place, segment, number);
+    return lookup(q, place) != NULL;
 }
 
 bool
@@ -345,6 +363,17 @@ removal_of(const struct queue *q, const struct job_entry *job, uint8_t requested
     return job->was_delivered ? REMOVED_EXPIRED : REMOVED_EXPIRED_UNDELIVERED;
 }
 
+static void
+release(struct state *s, struct queue *q, const struct job_entry *job, const uint8_t *hash)
+{
+    uint8_t place[JOB_HASH_BYTES];
+    struct job_entry *released = entry_new(job, job->lifetime);
+    released->in_jobs = (struct tree_node){0};
+    put_place(place, job->segment, job->number);
+    set_entry(s, q, hash, NULL);
+    set_entry(s, q, place, released);
+}
+
 void
 job_index_delete(struct state *s, struct queue *q, struct slice deletions, uint64_t now_ms)
 {
@@ -353,6 +382,10 @@ job_index_delete(struct state *s, struct queue *q, struct slice deletions, uint6
         const struct job_entry *job = lookup(q, d.hash.data);
         if (job == NULL || job->segment == 0)
             continue;
+        if (d.removal == REMOVED_EXPIRED && trash_is_enabled(s)) {
+            release(s, q, job, d.hash.data);
+            continue;
+        }
         const struct backlog_counts counts = {
             .messages = 1,
             .with_ttl = lifetime_of(job).ttl_ms != 0,

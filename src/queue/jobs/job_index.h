@@ -8,9 +8,14 @@
  * segment does not visit the index. Its entries become stale, lookups ignore them, and the leader
  * deletes them in steps.
  *
+ * An expired job on disk must reach the trash, which needs its body. If a publish takes its id, the
+ * job is therefore only released: it stays in its segment until the ordinary expiry removes it. Its
+ * entry remains, but has the message's place instead of the hash. A page-in sets has_lost_job_id.
+ *
  * Invariants, which state_check() verifies:
  *
- *   J1 The entries that are not stale are exactly those of the owners. A bin has no entries.
+ *   J1 The entries that are not stale are exactly those of the owners and of the released jobs.
+ *      A bin has no entries.
  *   J2 Only the entries of paged-out messages are charged to an account. A page-out frees more
  *      than that, so no change of the index needs an admission of its own.
  *
@@ -101,6 +106,9 @@ bool job_index_is_stale(const struct queue *q, const struct job_entry *job);
  * queue with a dead-letter exchange remains pending until it is dead-lettered. */
 bool job_index_is_expired(const struct queue *q, const struct job_entry *job, uint64_t now_ms);
 
+/* Returns true if the message at this place was released. Also works directly after its page-in. */
+bool job_index_is_released(const struct queue *q, uint64_t segment, uint32_t number);
+
 /* Returns the memory that is charged for the entry of a paged-out message. */
 uint64_t job_index_cost_bytes(const struct job_entry *job);
 
@@ -116,7 +124,7 @@ uint32_t job_deletions_count(struct slice deletions);
 
 /* Applies a JOBS_DELETE record, which deletes the entries with the listed hashes and their
  * paged-out messages. Ignores a hash that has no entry or a resident message, because an operator
- * may have skipped an earlier record. */
+ * may have skipped an earlier record. If the trash is enabled, REMOVED_EXPIRED releases the job. */
 void job_index_delete(struct state *s, struct queue *q, struct slice deletions, uint64_t now_ms);
 
 /* Hides the outcomes that stale entries supersede, for an export, which omits those entries. */

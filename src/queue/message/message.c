@@ -218,6 +218,9 @@ message_redrive(
         if (bin == NULL || strcmp(bin->source_name, to->name) != 0)
             position.delivery.source_queue = 0;
         position.delivery.first_ms = 0;
+        /* A job that was released (queue/jobs/job_index.h) takes its id again if that is free. */
+        if (trash_is_enabled(s))
+            position.delivery.has_lost_job_id = false;
         position_invalidate_handle(&position);
     }
     struct msg_history_event event = {now_ms, 0,

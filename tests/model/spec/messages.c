@@ -934,18 +934,6 @@ discard_causes(const struct copy *c)
            (may_overflow ? BIT_OF(BIN_OVERFLOWED) : 0);
 }
 
-/* A publish that reuses the id of an expired job does not read that job if it is on disk. */
-static unsigned
-expiry_causes(const struct copy *c)
-{
-    bool is_replaced = false;
-    for (const struct copy *owed = model.owed; owed != NULL; owed = owed->next)
-        is_replaced |= owed->queue == c->queue && owed->cause == PUBLISHED && c->content.job != 0 &&
-                       owed->content.job == c->content.job;
-    bool may_be_on_disk = model.has_paging || model.has_memory_limit;
-    return BIT_OF(BIN_EXPIRED) | (is_replaced && may_be_on_disk ? BIT_OF(BIN_NONE) : 0);
-}
-
 static void
 see_departure(struct copy *c, const struct observation *o)
 {
@@ -976,7 +964,7 @@ see_departure(struct copy *c, const struct observation *o)
     REQUIRE(is_excused, "Excused", "message %u has left %s without a reason (removal %d)",
             SERIAL(c), q->name, o->removal);
     trash_owe(c, o->removal == LEFT_DISCARDED    ? discard_causes(c)
-                 : o->removal == LEFT_EXPIRED    ? expiry_causes(c)
+                 : o->removal == LEFT_EXPIRED    ? BIT_OF(BIN_EXPIRED)
                  : o->removal == LEFT_UNROUTABLE ? BIT_OF(BIN_UNROUTABLE)
                                                  : 0);
     EACH_COPY (twin, q) /* The model does not know which of two restored copies has stayed. */

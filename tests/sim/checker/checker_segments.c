@@ -118,18 +118,20 @@ record_drop(struct sim *s, struct model_segment *g, bool is_final, struct log_po
     s->counts.segments_dropped++;
 }
 
-/* Returns true if the job was in a segment. */
+/* Returns true if the job has left a segment. An expired job only gives up its id. */
 static bool
 record_job_deleted(struct sim *s, uint64_t queue, const uint8_t *hash, struct log_position at)
 {
+    bool is_release = hash[JOB_HASH_BYTES] == REMOVED_EXPIRED;
     LIST_FOREACH (node, &s->segments->needed) {
         struct model_segment *g = needed_segment(node);
         for (struct model_message *m = g->messages; m < g->messages + g->count; m++) {
             if (g->owner != queue || !message_owns_job_id(&m->message) || !is_in_segment(s, m) ||
+                oracle_is_committed(s->oracle, m->released) ||
                 memcmp(message_job_id(&m->message).data, hash, JOB_HASH_BYTES) != 0)
                 continue;
-            m->left = at;
-            return true;
+            *(is_release ? &m->released : &m->left) = at;
+            return !is_release;
         }
     }
     return false;

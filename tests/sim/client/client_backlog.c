@@ -195,6 +195,10 @@ find_owner(const struct sim *s, const struct sim_node *n, uint32_t job, uint8_t 
             continue;
         struct message copy = *m;
         copy.queue = state_queue(replica_state(n->replica), q->number);
+        /* An expired job can remain on disk beside its successor. */
+        if (number != 0 && m->state == MESSAGE_WAITING &&
+            message_is_expired(&copy, replica_broker(n->replica)->clock.time_ms))
+            continue;
         number = get_u32(m->body->data);
         if (m->state != MESSAGE_WAITING)
             outcome = replica_state(n->replica)->format_version >= 2 ? PUBLISH_JOB_REPLACED_STARTED

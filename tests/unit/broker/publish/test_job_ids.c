@@ -5,6 +5,7 @@
 #include "tests/unit/broker/support/segment_helpers.h"
 
 #include "broker/backlog/delay.h"
+#include "broker/backlog/scan.h"
 #include "broker/core/internal.h"
 #include "broker/delivery/requeue.h"
 #include "broker/operator/fence.h"
@@ -17,6 +18,7 @@
 #include "queue/message/outcomes.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/task.h"
+#include "queue/trash/trash.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -423,6 +425,42 @@ START_TEST(a_job_that_has_expired_on_disk_frees_its_id)
     ck_assert_uint_eq(publish_job(JOBS / 2, 0, 0, false), PUBLISH_JOB_CREATED);
     ck_assert_uint_eq(demo()->ledger.removed[REMOVED_DELETED], 0);
     ck_assert_pstr_eq(world_check(&w), NULL);
+}
+END_TEST
+
+/* The segment of the expired job is dropped (0), after a failover (1), or the job is paged in (2). */
+START_TEST(an_expired_job_on_disk_enters_the_trash_when_its_id_is_reused)
+{
+    uint64_t batch;
+    ck_assert_int_eq(broker_raise_format_version(w.b, TRASH_SINCE, &batch), ST_OK);
+    ttl_ms = 1000;
+    fill(0);
+    ttl_ms = 0;
+    const struct job_entry old = *job_index_find(demo(), id_of(JOBS / 2).data);
+    ck_assert_uint_ne(old.segment, 0);
+    tick(1001);
+    ck_assert(backlog_has_message(backlog_find(demo(), old.segment), old.number));
+    ck_assert_uint_eq(publish_job(JOBS / 2, JOBS, 0, false), PUBLISH_JOB_CREATED);
+    ck_assert_pstr_eq(world_check(&w), NULL);
+    check_snapshot(snapshot_begin(w.state), state_digest(w.state));
+    if (_i == 1)
+        world_fail_over(&w);
+    ck_assert_uint_eq(change(JOBS / 2, 0, ""), 0);
+    while (_i == 2 && scan_page_in_at(w.b, demo(), &old.id, old.segment, old.number) == ST_AGAIN)
+        tick(1);
+    run_for(120000, 500);
+    const struct queue *bin = trash_bin_from(w.state, 0);
+    ck_assert_uint_eq(bin->counts.messages, JOBS);
+    ck_assert_ptr_null(demo()->jobs);
+    struct message_outcome outcome;
+    ck_assert(job_index_find_outcome(demo(), id_of(JOBS / 2), &outcome));
+    ck_assert_uint_eq(outcome.removal, REMOVED_CANCELLED);
+
+    const struct task_spec spec = {.kind = TASK_RESTORE, .bin = bin, .last_bin = bin->number};
+    ck_assert_uint_eq(broker_start_task(w.b, demo(), &spec), 0);
+    run_for(300, 5);
+    for (uint32_t job = 0; job < JOBS; job++)
+        ck_assert_int_eq(find(job).state, JOB_WAITING);
 }
 END_TEST
 
@@ -933,6 +971,7 @@ suite_job_ids(void)
     tcase_add_loop_test(tc, random_changes_match_a_model_through_snapshots_and_rollbacks,
                         KEY_MODE_NONE, KEY_MODE_FAIR + 1);
     tcase_add_loop_test(tc, a_job_that_has_expired_on_disk_frees_its_id, 0, 2);
+    tcase_add_loop_test(tc, an_expired_job_on_disk_enters_the_trash_when_its_id_is_reused, 0, 3);
     tcase_add_test(tc, rescheduling_reads_only_the_segment_of_the_job);
     tcase_add_test(tc, a_snapshot_with_a_wrong_index_is_rejected);
     tcase_add_test(tc, cancelling_a_delayed_job_unblocks_its_ordered_key);
