@@ -4,7 +4,7 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { MEMBER_SETTINGS, SPOOLED, readContents, spoolSubscriber } from "../../fixtures/contents.mjs";
+import { MEMBER_SETTINGS, SPOOLED, readContents, readTrash, spoolSubscriber } from "../../fixtures/contents.mjs";
 import { Connection } from "../lib/amqp.mjs";
 import { succeeds } from "../lib/fixture.mjs";
 import { Client, Cluster, printed, program, root, until } from "../lib/harness.mjs";
@@ -116,6 +116,15 @@ async function checkContents({ contents, rounds, access_key: key }) {
   }
 }
 
+/** Checks the bins, and then restores those with adopted segments. */
+function checkTrash({ trash, rounds }) {
+  assert.deepEqual(withKnownFields(readTrash(node.socket), trash), trash);
+  for (const round of Object.keys(rounds)) {
+    cluster.ctl(1, "trash", "restore", `${round}-purged`, "--all");
+    assert.equal(cluster.ctl(1, "queue", "show", `${round}-purged`).messages, 400);
+  }
+}
+
 function expectIntact(id) {
   const { ok, starts, rejoining } = JSON.parse(printed("--json", "data", "check", pathOf(id, "data")));
   assert.deepEqual({ ok, starts, rejoining }, { ok: true, starts: true, rejoining: false });
@@ -155,6 +164,7 @@ async function checkMembers(file, expected) {
   assert.match(readFileSync(pathOf(3, "log"), "utf8"), /event=snapshot\.restored/);
   await cluster.leadBy(3);
   await checkContents(expected);
+  if (expected.trash) checkTrash(expected);
 
   cluster.run("kill", "3");
   await cluster.waitLeader(3);
