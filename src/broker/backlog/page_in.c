@@ -3,8 +3,9 @@
  * Each step has three phases:
  *
  * 1. Planning gives each needed segment a fetch, which is a reader and an amount to page in.
- *    A shared segment is needed while the queue is starved. A key segment is needed if the
- *    resident messages of its key do not fill the key's read-ahead window.
+ *    A shared segment is needed while the queue is starved, or may contain the key whose turn
+ *    it is. A key segment is needed if the resident messages of its key do not fill the key's
+ *    read-ahead window.
  * 2. Each fetch whose data has arrived writes one PAGE_IN record, and the others start
  *    their reads. Several fetches run at once, which merges overlapping segments.
  * 3. The new messages are delivered. If nothing more is being read, short polls and AMQP
@@ -386,6 +387,31 @@ plan_first_shared(struct step *s)
     }
 }
 
+/* Reads on in the shared segments of a `fair` queue while all deliverable keys have had their turns,
+ * because any other key in those segments would then be next. Page-out moves the large keys that are
+ * passed to key segments, so the search crosses a backlog of any size in bounded memory. */
+static void
+plan_turns(struct step *s)
+{
+    if (s->is_starved || !key_mode_is_fair(s->q->settings[SETTING_KEY_MODE]) ||
+        !keys_are_active(s->q) || !page_out_is_possible(s->b))
+        return;
+    struct backlog_segment *g = backlog_first_due(s->q, slice_of(NULL, 0), s->now_ms);
+    if (g == NULL || is_fetching(s->in, g) || is_stopped(g))
+        return;
+    const struct message *next = waiting_ready(s->q, s->now_ms);
+    if (next != NULL && !keys_had_turn(next))
+        return;
+    if (!pager_is_below(s->b, s->q, LOOK_AHEAD_TURNS, 0)) {
+        page_out_split_keys(s->b, s->lq);
+        return;
+    }
+    /* The index forgets the turn of a key without messages, so even the first read must be large
+     * enough to contain the large keys twice. */
+    uint64_t bytes = next == NULL ? s->b->pager.limits.append_bytes : CHUNK_BYTES;
+    (void)plan_stream(s, g, resident_walk_waiting(NULL), 0, pager_window_of(s->b, s->q, bytes));
+}
+
 /* Requests the due messages of the delay segments, even if the read-ahead window is full of
  * messages with blocked keys. The limit on look-ahead does not apply, because those keys may be
  * waiting for the very messages that are read. */
@@ -591,6 +617,7 @@ plan(struct step *s)
     forget_demand(s);
     if (s->lq->pager.is_trimming)
         plan_trimmed(s);
+    plan_turns(s);
     plan_first_shared(s);
     plan_due_delays(s);
     in->has_more_keys = s->q->key_plan != NULL && plan_keys(s);

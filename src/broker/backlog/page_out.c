@@ -71,7 +71,7 @@ rank_queue(struct broker *b, struct leader_queue *lq)
         uint64_t rank = min_u64(63 - (uint64_t)__builtin_clzll(bytes), PAGER_RANKS - 1);
         list_push_back(&p->ranks[lq->queue->bin != NULL ? PAGER_RANKS - 1 : rank], &pq->in_rank);
     }
-    if ((is_deep(p, lq) || pq->needs_room) && !list_is_linked(&pq->in_deep))
+    if ((is_deep(p, lq) || pq->needs_room || pq->needs_split) && !list_is_linked(&pq->in_deep))
         list_push_back(&p->deep, &pq->in_deep);
 }
 
@@ -223,6 +223,13 @@ page_out_make_room(struct broker *b, struct leader_queue *lq)
         rank_queue(b, lq);
 }
 
+void
+page_out_split_keys(struct broker *b, struct leader_queue *lq)
+{
+    lq->pager.needs_split = true;
+    rank_queue(b, lq);
+}
+
 /* Tries to select messages from the next queue that should be paged out. Returns false if
  * there is no such queue. */
 static bool
@@ -246,7 +253,10 @@ try_next_queue(struct broker *b)
     if (lq->pager.needs_room)
         lq->pager.needs_room = is_crowded(b, lq->queue) &&
                                selection_make(b, lq, wanted_bytes, SELECT_BLOCKED, &p->selection);
-    if (!lq->pager.needs_room && is_deep(p, lq) &&
+    if (p->selection.lq == NULL && lq->pager.needs_split)
+        lq->pager.needs_split = page_out_is_possible(b) &&
+                                selection_make(b, lq, wanted_bytes, SELECT_KEY, &p->selection);
+    if (p->selection.lq == NULL && is_deep(p, lq) &&
         !selection_make(b, lq, wanted_bytes, SELECT_DEEP, &p->selection))
         lq->pager.deep_floor_bytes = queue_resident_bytes(lq->queue);
     return true;

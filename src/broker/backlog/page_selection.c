@@ -324,7 +324,8 @@ static bool
 select_dead_letters(struct selector *s)
 {
     const struct backlog_stream stream = {.kind = BACKLOG_DEAD};
-    if (s->q->dead.count == 0 || s->scope == SELECT_BLOCKED || !is_allowed(s, &stream))
+    if (s->q->dead.count == 0 || s->scope == SELECT_BLOCKED || s->scope == SELECT_KEY ||
+        !is_allowed(s, &stream))
         return false;
     uint64_t bytes = 0;
     const struct tree_node *n = tree_first(&s->q->dead);
@@ -574,7 +575,7 @@ select_waiting(struct selector *s)
      * Delay segments are the last resort for them, because their key tables need memory. */
     if (s->scope == SELECT_BLOCKED)
         s->ready_until_ms = s->now_ms;
-    return select_largest_shared(s, samples);
+    return s->scope != SELECT_KEY && select_largest_shared(s, samples);
 }
 
 bool

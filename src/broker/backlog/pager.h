@@ -102,7 +102,8 @@ struct pager {
     struct list ranks[PAGER_RANKS];
     /* The queues that are paged out early, even while the node is below its memory
      * budget. Each has more than that budget on disk (a deep backlog), and may have
-     * enough resident messages for another page-out. The queues with needs_room are here too. */
+     * enough resident messages for another page-out. The queues with needs_room or
+     * needs_split are here too. */
     struct list deep;
     struct selection selection;
     uint64_t stored_bytes; /* broker_stored_bytes() after the previous iteration. */
@@ -140,6 +141,7 @@ struct pager_queue {
     uint64_t look_ahead_until_ms;  /* Until when the look-ahead limit is reported. */
     /* True from page_out_make_room() until nothing more needs to be or can be paged out. */
     bool needs_room;
+    bool needs_split; /* True from page_out_split_keys() until no large key is left. */
     bool has_had_unreadable;
     bool is_trimming; /* True if a segment has leader.is_trimmed, which counts as a consumer. */
 };
@@ -152,7 +154,8 @@ struct window {
 
 /* Levels of a queue's memory, in quarters of its limit for look-ahead. */
 enum look_ahead_level {
-    LOOK_AHEAD_AMPLE = 2,   /* Below this level, blocked message keys have a read-ahead window. */
+    LOOK_AHEAD_TURNS = 1, /* Below this level, the pager searches for keys that have had no turn. */
+    LOOK_AHEAD_AMPLE = 2, /* Below this level, blocked message keys have a read-ahead window. */
     LOOK_AHEAD_CROWDED = 3, /* Above this level, they are paged out if a consumer is starved. */
     LOOK_AHEAD_LIMIT = 4,
 };
@@ -232,6 +235,10 @@ void page_out_measure(struct broker *b, struct leader_queue *lq);
  * even if the node is below its budget. Call it while a consumer is starved. */
 void page_out_make_room(struct broker *b, struct leader_queue *lq);
 
+/* Starts to page out the queue's large message keys to key segments, even if the node is below its
+ * budget. */
+void page_out_split_keys(struct broker *b, struct leader_queue *lq);
+
 /* The cost of selection_make(), which its caller charges. */
 #define SELECTION_STEPS (128 * WORK_DECISION_STEPS)
 
@@ -239,6 +246,7 @@ enum selection_scope {
     SELECT_ANY,
     SELECT_DEEP,    /* A large append to a stream that has more than the budget on disk. */
     SELECT_BLOCKED, /* Delayed messages, or all messages that wait in a blocked message key. */
+    SELECT_KEY,     /* The messages of a large key, except for its read-ahead window. */
 };
 
 /* Selects about wanted_bytes of the queue's messages for page-out, and stores them in

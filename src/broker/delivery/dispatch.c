@@ -661,6 +661,8 @@ dispatch(struct broker *b, struct leader_queue *lq)
         expiry_hurry(b, lq);
         return;
     }
+    /* The keys take turns only once their index is complete, so that must not wait for deliveries. */
+    bool is_indexing = keys_are_active(lq->queue) && !keys_index_earlier(lq->queue);
     bool is_complete = deliver_all(b, lq);
     if (lq->queue->counts.paged > 0)
         page_in_on_demand(b, lq);
@@ -668,9 +670,9 @@ dispatch(struct broker *b, struct leader_queue *lq)
         list_remove(&lq->dispatch.in_dirty);
     if (queue_has_ttl(lq->queue) || trim_has_length_limit(lq->queue))
         trim_after_dispatch(b, lq, is_complete);
-    if (!is_complete)
+    if (!is_complete || is_indexing)
         timer_set_due(b, &lq->timers[TIMER_DISPATCH]);
-    else if (!list_is_empty(&lq->dispatch.draining))
+    if (is_complete && !list_is_empty(&lq->dispatch.draining))
         end_drains(b, lq);
 }
 

@@ -859,6 +859,13 @@ keys_ready(const struct queue *q, uint64_t now_ms)
 }
 
 bool
+keys_had_turn(const struct message *m)
+{
+    const struct message_key_group *key = m->key;
+    return key != NULL && !key->is_own && (key->unacked > 0 || m->ready_ms <= key->turn_ms);
+}
+
+bool
 keys_search_is_interrupted(const struct queue *q)
 {
     return q->keys != NULL && q->keys->is_interrupted &&

@@ -110,6 +110,10 @@ void keys_free(struct keys *keys);
  * continues that search. */
 struct message *keys_ready(const struct queue *q, uint64_t now_ms);
 
+/* Returns true if the key of the waiting message m has been served since m became ready, or has a
+ * message in flight. Any key that has not would then go before m. The queue must be `fair`. */
+bool keys_had_turn(const struct message *m);
+
 /* Returns true if the last keys_ready() returned NULL only because its turn had ended. */
 bool keys_search_is_interrupted(const struct queue *q);
 

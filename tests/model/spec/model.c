@@ -114,6 +114,7 @@ start_cluster(const struct line *l)
     model.has_memory_limit = line_has(l, "memory") || model.has_small_disk;
     model.prefetch_max_bytes =
         line_has(l, "prefetch-min") ? line_number(l, "memory", UNLIMITED) / 2 : UNLIMITED;
+    model.has_exact_turns = !model.has_paging || line_has(l, "turns");
     model.is_ample = line_has(l, "ample");
     model.may_lack_memory = line_has(l, "memory") && !model.is_ample;
 }

@@ -54,13 +54,13 @@ has_waited_longer(const struct copy *other, const struct copy *c)
            (other->content.m->key == '\0' || turn_of(other)->number < last->number);
 }
 
-/* The order between keys is approximate on disk. A key also loses its place when it has no message, so
- * a later message that a topic has had for longer can go first. */
+/* The order between keys is approximate on disk, unless the script leaves time for the reads. A key
+ * also loses its place when it has no message, so a later message that a topic has had for longer can go first. */
 void
 turn_check(const struct copy *c)
 {
     const struct object *q = c->queue;
-    if (!takes_turns(q) || c->content.m->key == '\0' || c->is_unordered || model.has_paging ||
+    if (!takes_turns(q) || c->content.m->key == '\0' || c->is_unordered || !model.has_exact_turns ||
         q->has_had_selector || (q->settings[KEY_MODE] == AUTO && q->has_had_groups) ||
         q->settings[KEY_RATE] != UNLIMITED || c->ready_ms < c->since_ms)
         return;

@@ -376,7 +376,7 @@ START_TEST(a_fair_queue_has_no_index_before_its_first_key)
 END_TEST
 
 /* In the later runs, the windows of the large keys exceed the budget. The small key is then paged out
- * too, and misses its turns until it is read. */
+ * too. Its five messages need five rounds of three keys. */
 START_TEST(keys_take_turns_while_their_backlogs_are_on_disk)
 {
     const uint32_t size_bytes = _i < 2 ? 0 : 30000, count = _i < 2 ? 2000 : 60;
@@ -391,9 +391,69 @@ START_TEST(keys_take_turns_while_their_backlogs_are_on_disk)
     for (unsigned i = 0; i < 45; i++) {
         served[consume(1).serials[0] / 10000]++;
         run_for(20, 1);
-        ck_assert(i < (_i < 2 ? 15 : 30) || served[0] == 5);
+        ck_assert(i < 15 || served[0] == 5);
     }
     ck_assert_uint_ge(min_u64(served[1], served[2]), 18);
+}
+END_TEST
+
+static const struct flood_case {
+    enum key_mode mode; /* The mode during the flood. */
+    uint32_t keys;
+    uint32_t budget_bytes;
+    uint32_t memory_bytes;
+} flood_cases[] = {
+    {KEY_MODE_NONE, 1, BUDGET, 0},
+    {KEY_MODE_NONE, 4, BUDGET, 0},
+    {KEY_MODE_NONE, 50, BUDGET, 0},
+    {KEY_MODE_NONE, 1, 2u << 20, 8u << 20}, /* The budget exceeds the look-ahead. */
+    {KEY_MODE_NONE, 1, 64u << 20, 0},       /* Nothing is paged out, but the index is missing. */
+    {KEY_MODE_AUTO, 4, BUDGET, 0},          /* As in a queue that SQS has created. */
+};
+
+/* One small key is in the middle of the flood, and another arrives after the change. The worker needs
+ * half a second for a message. */
+START_TEST(small_keys_get_their_turns_in_a_flood_that_is_older_than_the_key_mode)
+{
+    const struct flood_case *c = &flood_cases[_i];
+    const uint32_t count = 12000;
+    uint32_t served[50] = {0}, small = 0;
+    begin_with(&(struct broker_options){.seed = 1,
+                                        .resident_bytes = c->budget_bytes,
+                                        .messages_bytes = c->memory_bytes},
+               c->mode);
+    for (uint32_t i = 0; i < count; i++) {
+        publish_to_key(i % c->keys, (struct publication){.serial = i});
+        if (i == count / 2)
+            publish(&w, (struct publication){HEALTHY, .key = "buried"});
+    }
+    set_setting(&w, SETTING_KEY_MODE, KEY_MODE_AUTO);
+    publish(&w, (struct publication){HEALTHY, .key = "late"});
+    for (uint32_t i = 0; i < 300; i++) {
+        uint32_t serial = consume(1).serials[0];
+        if (serial == HEALTHY)
+            small++;
+        else
+            ck_assert_uint_eq(serial / c->keys, served[serial % c->keys]++);
+        ck_assert_msg(i < 2 * c->keys + 2 || small == 2, "a small key has missed two rounds");
+        run_for(i < 20 ? 500 : 1, 1);
+        if (i == 100)
+            fail_over();
+    }
+    ck_assert_uint_le(demo()->totals.paged_out, 2 * count);
+    ck_assert_pstr_eq(world_check(&w), NULL);
+}
+END_TEST
+
+/* No later message could go before those that have been read. */
+START_TEST(keys_that_have_had_no_turn_are_not_read_far_ahead)
+{
+    begin(BUDGET, SEGMENT, KEY_MODE_AUTO);
+    publish_interleaved(_i == 0 ? 5000 : 1, 1);
+    publish_many((struct publication){.serial = 5000}, _i == 0 ? 0 : 5000);
+    for (unsigned i = 0; i < 200; i++, run_for(5, 1))
+        ck_assert_uint_eq(consume(1).count, 1);
+    ck_assert_uint_lt(demo()->totals.paged_in, 200 + BUDGET / 2 / BODY_BYTES);
 }
 END_TEST
 
@@ -617,6 +677,9 @@ suite_paging_keys(void)
     tcase_add_checked_fixture(c, NULL, teardown);
     tcase_add_loop_test(c, a_blocked_or_busy_key_in_front_does_not_delay_a_new_key, 0, 2);
     tcase_add_loop_test(c, keys_take_turns_while_their_backlogs_are_on_disk, 0, 4);
+    tcase_add_loop_test(c, small_keys_get_their_turns_in_a_flood_that_is_older_than_the_key_mode, 0,
+                        sizeof flood_cases / sizeof *flood_cases);
+    tcase_add_loop_test(c, keys_that_have_had_no_turn_are_not_read_far_ahead, 0, 2);
     tcase_add_test(c, a_key_behind_a_shared_segment_does_not_hide_a_key_with_a_later_turn);
     tcase_add_test(c, many_keys_do_not_use_up_the_segments_of_the_node);
     tcase_add_test(c, large_unacknowledged_messages_leave_memory_for_other_queues);
