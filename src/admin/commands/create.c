@@ -146,14 +146,15 @@ command_create_queue(struct broker *b, const struct queue_spec *spec)
 }
 
 void
-command_initial_settings(enum queue_kind kind,
+command_initial_settings(const struct state *s,
+                         enum queue_kind kind,
                          const struct record_settings_set *given,
                          uint64_t *values)
 {
     struct record_settings_set set = *given;
     if (kind == KIND_QUEUE)
         command_protect_limits(&set, values[SETTING_DELETE_UNUSED_SECS]);
-    broker_complete_key_mode(&set, values);
+    broker_complete_key_mode(s, &set, values);
     for (uint32_t i = 0; i < set.count; i++)
         values[set.items[i].id] = set.items[i].value;
 }
@@ -170,7 +171,7 @@ create(struct creation *c)
     spec->tier = tier != NULL && strcmp(tier, "dev") == 0 ? TIER_DEV : TIER_STANDARD;
     memcpy(spec->logins, c->logins, sizeof spec->logins);
     command_default_settings(c->command, c->stored_name, c->kind, spec->tier, spec->settings);
-    command_initial_settings(c->kind, &c->settings, spec->settings);
+    command_initial_settings(command_state(c->command), c->kind, &c->settings, spec->settings);
     if (c->kind == KIND_SUBSCRIPTION)
         return broker_create_subscription(b, &c->spec);
     return c->kind == KIND_TOPIC ? broker_create_topic(b, spec) : command_create_queue(b, spec);

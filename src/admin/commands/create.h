@@ -6,7 +6,8 @@
 #include "admin/args.h"
 
 /* Applies the given settings, and those that they imply, to the defaults in `values`. */
-void command_initial_settings(enum queue_kind kind,
+void command_initial_settings(const struct state *s,
+                              enum queue_kind kind,
                               const struct record_settings_set *given,
                               uint64_t *values);
 

@@ -473,7 +473,7 @@ read_settings(struct command *command, struct record_settings_set *ret_set)
     }
     if (command_kind_of(command, q) == KIND_QUEUE)
         command_protect_limits(ret_set, q->settings[SETTING_DELETE_UNUSED_SECS]);
-    broker_complete_key_mode(ret_set, q->settings);
+    broker_complete_key_mode(command_state(command), ret_set, q->settings);
     return q;
 }
 

@@ -351,7 +351,9 @@ note_overflow(struct broker *b, const struct queue *q)
 }
 
 void
-broker_complete_key_mode(struct record_settings_set *set, const uint64_t *settings)
+broker_complete_key_mode(const struct state *s,
+                         struct record_settings_set *set,
+                         const uint64_t *settings)
 {
     uint64_t rate = settings[SETTING_KEY_DELIVERY_RATE];
     uint32_t at = set->count;
@@ -363,7 +365,8 @@ broker_complete_key_mode(struct record_settings_set *set, const uint64_t *settin
     uint64_t mode = at < set->count ? set->items[at].value : settings[SETTING_KEY_MODE];
     for (uint32_t i = 0; i < set->count; i++)
         if (set->items[i].id == SETTING_KEY_LIMIT && set->items[i].value == KEY_LIMIT_ONE &&
-            (mode == KEY_MODE_LIMIT || mode == KEY_MODE_ORDERED))
+            (mode == KEY_MODE_LIMIT || mode == KEY_MODE_ORDERED) &&
+            !format_has(s->format_version, setting_since(SETTING_KEY_LIMIT, KEY_LIMIT_ONE)))
             set->items[i].value = KEY_LIMIT_DEFAULT;
     if (mode == key_mode_for_rate(mode, rate) || at == SETTING_COUNT)
         return;
@@ -413,7 +416,7 @@ operate_set_settings(struct broker *b,
     st = record_check(&record, b->state->format_version);
     if (st != ST_OK)
         return st;
-    broker_complete_key_mode(&record.settings, q->settings);
+    broker_complete_key_mode(b->state, &record.settings, q->settings);
     for (uint32_t i = 0; i < set->count; i++) {
         if (!operate_may_set_value(set->items[i].id, set->items[i].value))
             return ST_RANGE;

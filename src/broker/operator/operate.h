@@ -168,8 +168,10 @@ bool operate_may_set_key_mode(const struct queue *q, uint64_t mode);
 /* Returns true if an operator may give the setting of an existing queue this value. */
 bool operate_may_set_value(enum setting_id id, uint64_t value);
 
-/* Adds to a change of these settings the key-mode that key_mode_for_rate() requires. A
- * key-limit that equals the default of the mode becomes that default, which every format has. */
-void broker_complete_key_mode(struct record_settings_set *set, const uint64_t *settings);
+/* Adds to a change of these settings the key-mode that key_mode_for_rate() requires. If the
+ * format version lacks KEY_LIMIT_ONE, a key-limit that equals the mode's default becomes that default. */
+void broker_complete_key_mode(const struct state *s,
+                              struct record_settings_set *set,
+                              const uint64_t *settings);
 
 #endif

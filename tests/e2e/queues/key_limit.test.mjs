@@ -72,6 +72,23 @@ test("a limit is shown, compared and exported as it was given, also after a rest
   }
 });
 
+test("a chosen limit of 1 outlasts a change from limit to fair, and the default of limit does not", async () => {
+  await t.json("queue create created key-mode=limit key-limit=1");
+  for (const name of ["set", "unset", "applied"]) await t.json(`queue create ${name} key-mode=limit`);
+  await t.json("queue set set key-limit=1");
+  const file = join(t.cluster.dir, "definitions.json");
+  const definitions = JSON.parse((await t.ctl("definitions export")).out);
+  const settingsOf = (name) => definitions.queues[name].settings;
+  assert.deepEqual([settingsOf("created")["key-limit"], settingsOf("unset")["key-limit"]], [1, undefined]);
+  Object.assign(settingsOf("applied"), { "key-mode": "fair", "key-limit": 1 });
+  writeFileSync(file, JSON.stringify(definitions));
+  await t.json("definitions apply", file);
+  for (const [name, limit] of Object.entries({ created: 1, set: 1, applied: 1, unset: UNLIMITED })) {
+    await t.json(`queue set ${name} key-mode=fair`);
+    assert.equal(await limitOf(name), limit, name);
+  }
+});
+
 test("the management API does not count the messages that wait for their keys", async () => {
   for (const [name, settings, slots] of [
     ["capped", "key-mode=fair key-limit=3", 6],

@@ -192,10 +192,6 @@ change_settings(struct object *o, const struct line *l)
     o->operator_ms = 0;
     if (o->settings[KEY_MODE] == OTHER_WORD && o->settings[KEY_RATE] != UNLIMITED)
         o->settings[KEY_MODE] = AUTO;
-    /* A limit that only repeats the default of its mode does not outlast that mode. */
-    if (line_has(l, "key-limit") && o->settings[KEY_LIMIT] == 1 &&
-        (o->settings[KEY_MODE] == LIMITED || o->settings[KEY_MODE] == ORDERED))
-        o->settings[KEY_LIMIT] = AUTO;
     o->has_used_keys |= (line_has(l, "key-mode") && strstr(l->text, "key-mode=none") == NULL) ||
                         o->settings[KEY_RATE] != UNLIMITED;
     memset(o->buckets, 0, sizeof o->buckets);

@@ -128,7 +128,7 @@ find_changed(const struct command *command, const struct queue *q, struct record
     for (uint32_t count = UINT32_MAX; count != set->count;) {
         count = set->count;
         get_defaults(command, q, values);
-        command_initial_settings(kind, set, values);
+        command_initial_settings(s, kind, set, values);
         for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
             if (is_listed[id] || !setting_exists_for(kind, id) || values[id] == value_of(s, q, id))
                 continue;
@@ -321,7 +321,7 @@ read_settings(struct item *item, struct queue_plan *plan)
             return false;
         given.items[given.count++] = one.items[0];
     }
-    command_initial_settings(plan->kind, &given, plan->spec.settings);
+    command_initial_settings(item->state, plan->kind, &given, plan->spec.settings);
     return true;
 }
 
@@ -402,7 +402,8 @@ plan_settings(struct item *item, struct queue_plan *plan)
     for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
         uint64_t old = q != NULL ? value_of(item->state, q, id) : defaults[id];
         bool is_target = id == SETTING_DEAD_LETTER_QUEUE;
-        if (!setting_exists_for(plan->kind, id) || old == wanted[id])
+        if (!setting_exists_for(plan->kind, id) ||
+            setting_shown(wanted, id, old) == setting_shown(wanted, id, wanted[id]))
             continue;
         const struct json_node *m = item_at(item, "settings", setting_info(id)->name);
         if ((id == SETTING_ARCHIVE_DAYS || id == SETTING_ARCHIVE_MAX_BYTES) &&

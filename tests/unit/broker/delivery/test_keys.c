@@ -279,6 +279,18 @@ START_TEST(only_a_limit_of_one_in_an_unlimited_mode_needs_the_second_format)
 }
 END_TEST
 
+START_TEST(a_chosen_limit_of_one_outlasts_a_change_of_the_mode)
+{
+    uint64_t batch;
+    ck_assert_int_eq(broker_raise_format_version(w.b, 2, &batch), ST_OK);
+    set_setting(&w, SETTING_KEY_MODE, (uint64_t)_i);
+    set_setting(&w, SETTING_KEY_LIMIT, KEY_LIMIT_ONE);
+    set_setting(&w, SETTING_KEY_MODE, KEY_MODE_FAIR);
+    send_letters("ab", "one", 0);
+    ck_assert_str_eq(receive_letters(10), "a");
+}
+END_TEST
+
 static uint64_t
 startable(void)
 {
@@ -367,6 +379,8 @@ suite_keys(void)
                         KEY_MODE_AUTO + 2);
     tcase_add_loop_test(tc, only_a_limit_of_one_in_an_unlimited_mode_needs_the_second_format,
                         KEY_MODE_ORDERED, KEY_MODE_AUTO + 1);
+    tcase_add_loop_test(tc, a_chosen_limit_of_one_outlasts_a_change_of_the_mode, KEY_MODE_NONE,
+                        KEY_MODE_LIMIT + 1);
     tcase_add_test(tc, only_the_free_slots_of_a_key_count_as_startable);
     tcase_add_test(tc, limit_applies_to_extending_an_expired_lease);
     tcase_add_test(tc, fair_serves_the_key_with_the_fewest_in_flight);
