@@ -4,6 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { Api } from "../lib/api.mjs";
+import { until } from "../lib/harness.mjs";
 import { HttpConnection, sqsRequest } from "../lib/sqs_smq.mjs";
 import { Topics } from "../lib/subscriptions.mjs";
 
@@ -87,6 +88,18 @@ test("a chosen limit of 1 outlasts a change from limit to fair, and the default 
     await t.json(`queue set ${name} key-mode=fair`);
     assert.equal(await limitOf(name), limit, name);
   }
+});
+
+test("the management API counts no message as ready while a snooze holds its queue", async () => {
+  await t.json("queue create held");
+  await t.publish("held", jobs(5, "acme"));
+  const consumer = await t.client("held", "subscriber", { capacity: 2 });
+  const { id } = await consumer.message();
+  assert.deepEqual(await counts("held"), [3, 5]);
+  await consumer.ask({ id, ack: 0, snooze: 2, hold: true });
+  assert.deepEqual(await counts("held"), [0, 1]);
+  await until(async () => (await counts("held"))[0] === 3);
+  await consumer.drop();
 });
 
 test("the management API does not count the messages that wait for their keys", async () => {

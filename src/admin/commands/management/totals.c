@@ -25,9 +25,12 @@ add_queue(const struct view *v, uint64_t *n, const struct queue *q)
     sample_read_queue(&sample, v->state, v->broker, q, now_ms);
     n[VIEW_QUEUES]++;
     n[VIEW_CONSUMERS] += sample.consumers;
-    /* An autoscaler must not add workers for messages that wait for their keys. */
+    /* An autoscaler must not add workers for messages that wait for their keys or for a hold. */
     uint64_t startable = keys_count_startable(q, now_ms);
-    n[VIEW_READY] += startable < sample.waiting ? startable : sample.waiting + sample.lag;
+    struct queue_live live;
+    broker_queue_live(v->broker, q, &live);
+    if (live.held_until_ms == 0)
+        n[VIEW_READY] += startable < sample.waiting ? startable : sample.waiting + sample.lag;
     n[VIEW_UNACKED] += sample.in_flight;
     n[VIEW_PUBLISHED] += q->totals.received;
     n[VIEW_DELIVERED] += q->totals.delivered;
