@@ -346,6 +346,43 @@ send_interval_ms(const struct fields *reply)
     return secs != 0 ? MIN(secs * 1000 / 3, SEND_INTERVAL_MAX_MS) : SEND_INTERVAL_MAX_MS;
 }
 
+/* Revokes the unsettled messages that the server took back while there was no connection to report
+ * that on. The server must have resent all others. */
+static void
+revoke_not_resent(struct holdfast_consumer *c)
+{
+    size_t count = 0;
+    for (enum unacked_state state = UNACKED_WAITING; state <= UNACKED_HANDLING; state++) {
+        LIST_FOREACH_SAFE (node, &c->unacked_set.in[state]) {
+            struct unacked *x = CONTAINER_OF(node, struct unacked, in_state);
+            if (!x->awaits_resend)
+                continue;
+            count += state == UNACKED_HANDLING;
+            if (state == UNACKED_HANDLING)
+                cancel(c, x->delivery, HOLDFAST_CANCEL_REVOKED);
+            else
+                unacked_set_forget(&c->unacked_set, x);
+        }
+    }
+    if (count > 0)
+        connection_log(&c->connection, HOLDFAST_WARNING,
+                       "%zu %s cancelled: the delivery ended while the consumer was reconnecting",
+                       count, count == 1 ? "message was" : "messages were");
+}
+
+static void
+await_resends(struct holdfast_consumer *c, const struct fields *reply)
+{
+    c->resends_left = fields_number(reply, "resent");
+    if (fields_find(reply, "resent", JSON_NUMBER) == NULL)
+        return; /* The session is new, or an older server has omitted the field. */
+    for (enum unacked_state state = UNACKED_WAITING; state <= UNACKED_HANDLING; state++)
+        LIST_FOREACH (node, &c->unacked_set.in[state])
+            CONTAINER_OF(node, struct unacked, in_state)->awaits_resend = true;
+    if (c->resends_left == 0)
+        revoke_not_resent(c);
+}
+
 static void
 handle_login_cb(struct connection *l, const struct fields *reply)
 {
@@ -364,6 +401,7 @@ handle_login_cb(struct connection *l, const struct fields *reply)
         /* The reply to this request arrives after the redelivered messages, and so
          * marks their end. */
         send_capacity(c);
+    await_resends(c, reply);
 }
 
 static void
@@ -688,6 +726,8 @@ handle_deliveries(struct holdfast_consumer *c, struct client_batch *batch)
         if (!client_batch_read_delivery(&batch->entries, &d))
             return false;
         unacked_set_add(&c->unacked_set, d.id, d.deliveries, d.entry, now);
+        if (c->resends_left > 0 && --c->resends_left == 0)
+            revoke_not_resent(c);
     }
     return c->unacked_set.count[UNACKED_WAITING] <= 2 * LIMIT_CAPACITY;
 }

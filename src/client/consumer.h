@@ -50,6 +50,8 @@ struct holdfast_consumer {
     size_t capacity_requests; /* The capacity requests that wait for a reply. */
     /* If true, verdicts wait until the session's messages have been redelivered. */
     bool is_catching_up;
+    /* The number of deliveries after which the server has resent all in-flight messages. */
+    uint64_t resends_left;
     bool has_logged_out;
 };
 

@@ -165,6 +165,7 @@ unacked_set_add(struct unacked_set *h,
         unacked_free(known->again);
         known->again = x;
     } else {
+        known->awaits_resend = false;
         unacked_free(x);
     }
 }

@@ -64,6 +64,7 @@ struct unacked {
     struct bytes encoded;
     uint64_t deliveries;
     uint64_t arrived_ms;
+    bool awaits_resend; /* True from a resume until the server has resent the message. */
     struct client_delivery *delivery; /* Set only in state HANDLING. */
     enum unacked_verdict verdict;
     struct nack_details details;

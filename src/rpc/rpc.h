@@ -531,6 +531,7 @@ struct reply {
     /* The meaning depends on the reply:
      *
      * - REPLY_ID: the enum publish_outcome of a publish, and otherwise 0.
+     * - REPLY_SESSION: 1 plus the number of messages that a resume with replay resends, or 0.
      * - REPLY_SUBSCRIBERS: the number of consumers.
      * - A successful publish with may_overdraw: see request_rate_wait_ms().
      * - The login of an AMQP link: the maximum size of a message with all its sections.

@@ -166,6 +166,7 @@ open_subscriber(struct broker *b, struct client *c, struct request *r)
         struct consumer *saved = session_find_saved(b, c->lq, &login->session);
         session_continue(b, c, saved, identity_name(&login->identity),
                          login->has_capacity ? capacity : saved->session->capacity, login->replay);
+        r->reply.number = login->replay ? 1 + (uint64_t)saved->session->unacked_count : 0;
     } else {
         session_begin(b, c, identity_name(&login->identity), capacity);
     }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -66,6 +67,9 @@ type session struct {
 	acks        []*delivery // during a flush, the consecutive acks that will share a batch
 	lastOrder   uint64      // the value of delivery.order for the latest settlement
 	offered     int         // the capacity that was last sent to the server
+	resendsLeft int         // the number of deliveries after which the server has resent all in-flight messages
+	// The entries of inFlight from before the resume that the server has not resent yet.
+	notResent map[string]*delivery
 	// The number of replies that the logout must wait for, because they can require another request.
 	repliesBeforeLogout int
 	// True while the server resends the in-flight messages after a resume. Settlements wait, because the resent
@@ -150,6 +154,7 @@ func (s *session) loggedIn(conn *connection, reply *frame) {
 	conn.onPush = func(f *frame) {
 		if f.isDelivery {
 			s.onDelivery(f)
+			s.countResent(f)
 		} else {
 			s.onRevocation(f)
 		}
@@ -160,6 +165,11 @@ func (s *session) loggedIn(conn *connection, reply *frame) {
 	// therefore marks the end of the resent messages.
 	if s.isCatchingUp = isResumed; isResumed {
 		s.sendCapacity(s.owner.capacity(), s.onCaughtUp)
+	}
+	s.resendsLeft = 0
+	if reply.Resent != nil {
+		s.resendsLeft, s.notResent = *reply.Resent, maps.Clone(s.inFlight)
+		s.revokeNotResent()
 	}
 	s.update()
 }
@@ -200,8 +210,34 @@ func (s *session) onRevocation(f *frame) {
 	if f.TimedOut {
 		cause = "the queue's ack-timeout-secs has passed"
 	}
-	s.config.log().Warn("holdfast: the server revoked a message", "queue", s.queue, "id", f.ID, "cause", cause)
+	s.revokeBecause(d, cause)
+}
+
+func (s *session) revokeBecause(d *delivery, cause string) {
+	s.config.log().Warn("holdfast: the server revoked a message", "queue", s.queue, "id", d.frame.ID, "cause", cause)
 	s.revoke(d, errorf(CodeRevoked, "the server revoked the message, because %s", cause))
+}
+
+func (s *session) countResent(f *frame) {
+	if s.resendsLeft > 0 {
+		s.resendsLeft--
+		delete(s.notResent, f.ID)
+		s.revokeNotResent()
+	}
+}
+
+// revokeNotResent does nothing until the server has resent its messages. It then revokes the unsettled messages that
+// the server took back while there was no connection to report that on.
+func (s *session) revokeNotResent() {
+	if s.resendsLeft > 0 {
+		return
+	}
+	for id, d := range s.notResent {
+		if s.inFlight[id] == d && d.settlement == nil {
+			s.revokeBecause(d, "its delivery ended while the consumer was reconnecting")
+		}
+	}
+	s.notResent = nil
 }
 
 func (s *session) onCaughtUp(*frame) {

@@ -43,6 +43,8 @@ class Session {
   // True while the server resends the in-flight messages after a resume. Settlements wait, because the resent messages
   // show which earlier settlements took effect.
   #isCatchingUp = false;
+  #resendsLeft = 0; // The number of deliveries after which the server has resent all in-flight messages.
+  #notResent = new Map(); // The entries of #inFlight from before the resume that it has not resent yet.
   #isFlushScheduled = false;
   #isClosing = false;
   // True during a login or a logout. A session that closes waits for the reply, because it may have messages in flight.
@@ -102,18 +104,21 @@ class Session {
     return { role: "subscriber", capacity: this.#capacity, unconfirmedacks: true, ...resume };
   }
 
-  loggedIn(connection, { sessionid, settings }) {
+  loggedIn(connection, { sessionid, settings, resent }) {
     const isResumed = this.#saved !== undefined;
     this.#connection = connection;
     this.#awaitsReply = false;
     this.#saved = { id: sessionid, hasReceived: isResumed };
     this.#repliesBeforeLogout = 0;
-    connection.onPush = (frame) => (frame.body === undefined ? this.#onRevocation(frame) : this.#onDelivery(frame));
+    connection.onPush = (frame) => (frame.body === undefined ? this.#onRevocation(frame) : this.#onPushed(frame));
     connection.pingEvery(Math.min(settings["consumer-timeout-secs"] / 3 || Infinity, MAX_PING_INTERVAL_SECS));
     // After a resume, the server resends the in-flight messages before it replies to a capacity request. That reply
     // therefore marks the end of the resent messages.
     this.#isCatchingUp = isResumed;
     if (isResumed) this.#sendCapacity(this.#owner.capacity(), () => this.#onCaughtUp());
+    this.#resendsLeft = resent ?? 0; // An older server omits the field.
+    this.#notResent = new Map(this.#inFlight);
+    if (resent === 0) this.#revokeNotResent();
     this.#owner.onLogin();
     this.update();
   }
@@ -131,6 +136,22 @@ class Session {
   }
 
   // --- Frames from the server ---
+
+  #onPushed(frame) {
+    this.#onDelivery(frame);
+    if (this.#resendsLeft === 0) return;
+    this.#notResent.delete(frame.id);
+    if (--this.#resendsLeft === 0) this.#revokeNotResent();
+  }
+
+  /** Revokes the unsettled messages that the server took back while there was no connection to report that on. */
+  #revokeNotResent() {
+    for (const [id, delivery] of this.#notResent) {
+      if (this.#inFlight.get(id) !== delivery || delivery.settlement) continue;
+      this.#revokeBecause(delivery, "its delivery ended while the consumer was reconnecting");
+    }
+    this.#notResent.clear();
+  }
 
   #onDelivery(frame) {
     if (!this.#connection) return; // The logout has been sent, so the server will requeue this message.
@@ -150,7 +171,11 @@ class Session {
     const delivery = this.#inFlight.get(id);
     if (!delivery) return;
     const cause = timedout ? "the queue's ack-timeout-secs has passed" : "it was deleted or dead-lettered";
-    const error = new HoldfastError(Code.REVOKED, `the server revoked message ${id}, because ${cause}`);
+    this.#revokeBecause(delivery, cause);
+  }
+
+  #revokeBecause(delivery, cause) {
+    const error = new HoldfastError(Code.REVOKED, `the server revoked message ${delivery.frame.id}, because ${cause}`);
     this.#config.log("warn", `queue "${this.#queue}": ${error.reason}`);
     this.#revoke(delivery, error);
   }

@@ -394,6 +394,8 @@ reply_format_around(const struct request *request,
         break;
     case REPLY_SESSION:
         put_id_field(out, SUCCESS ",\"sessionid\":\"", &reply->id, "\"");
+        if (reply->number != 0 && request->login->is_extended)
+            put_number_field(out, ",\"resent\":", reply->number - 1);
         break;
     case REPLY_PRODUCER:
         put_id_field(out, SUCCESS ",\"producerid\":\"", &reply->id, "\"");

@@ -102,6 +102,8 @@ class Session:
         # True while the server resends the in-flight messages after a resume. Settlements wait, because the resent
         # messages show which earlier settlements took effect.
         self._is_catching_up = False
+        self._resends_left = 0  # the number of deliveries after which the server has resent all in-flight messages
+        self._not_resent: dict[str, Delivery] = {}  # the deliveries from before the resume that it has not resent yet
         self._is_logging_in = False  # if True, the server may already have assigned messages to the session
         self.reconnector = Reconnector(cluster, queue, self, cluster.consumer_dials)
 
@@ -179,6 +181,9 @@ class Session:
         self._is_catching_up = bool(self._unsent)
         if self._is_catching_up or self._capacity == 0:
             self._send_capacity()  # the reply follows the resent in-flight messages, and so marks their end
+        self._resends_left = reply.get("resent", 0)
+        self._not_resent = dict(self._deliveries) if "resent" in reply else {}  # an older server omits the field
+        self._revoke_not_resent()
         resolve(self.started)
         self._owner.wake()
 
@@ -208,12 +213,26 @@ class Session:
     def _on_push(self, frame: Frame) -> None:
         if "body" in frame:
             self._on_delivery(frame)
+            if self._resends_left:
+                self._resends_left -= 1
+                self._not_resent.pop(frame["id"], None)
+                self._revoke_not_resent()
         elif cause := next((name for name in REVOCATION_FIELDS if frame.get(name)), None):
-            # If the message is already settled, the reply to its settlement removes it.
-            if (delivery := self._deliveries.get(frame["id"])) and delivery.is_open:
-                logger.warning("the server revoked message %s of %r (%s)", frame["id"], self._queue, cause)
-                self._withdraw(delivery, "revoked")
-                self._owner.wake()
+            self._revoke(self._deliveries.get(frame["id"]), cause)
+
+    def _revoke(self, delivery: Delivery | None, cause: str) -> None:
+        # If the message is already settled, the reply to its settlement removes it.
+        if delivery and delivery.is_open:
+            logger.warning("the server revoked message %s of %r (%s)", delivery.message.id, self._queue, cause)
+            self._withdraw(delivery, "revoked")
+            self._owner.wake()
+
+    def _revoke_not_resent(self) -> None:
+        """Once the server has resent its messages, revokes those that it took back while there was no connection."""
+        if not self._resends_left:
+            for delivery in self._not_resent.values():
+                self._revoke(delivery, "its delivery ended while the consumer was reconnecting")
+            self._not_resent = {}
 
     def _on_delivery(self, frame: Frame) -> None:
         if not self._connection:  # the logout has been sent, so the server will requeue this message
