@@ -1,10 +1,10 @@
 // Tests that a backup contains nothing of an erased message, and that a cluster which is restored from it is sound.
 import assert from "node:assert/strict";
-import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { EXIT } from "../lib/ctl.mjs";
-import { Cluster, printed, root, until } from "../lib/harness.mjs";
+import { Cluster, root, until } from "../lib/harness.mjs";
 import { Topics } from "../lib/subscriptions.mjs";
 
 const ALL = [1, 2, 3];
@@ -20,26 +20,6 @@ async function backup(...options) {
   const file = path(`backup-${serial++}`);
   await t.json("backup", file, ...options);
   return file;
-}
-
-/** Replaces the cluster with one that is restored from a backup. */
-async function restore(file) {
-  t.cluster.run("down");
-  const token = `cluster-token = restored-${serial++}`;
-  for (const id of ALL) {
-    const config = path(`node${id}`, "holdfast.conf");
-    writeFileSync(config, readFileSync(config, "utf8").replace(/^cluster-token = .*/m, token));
-    writeFileSync(path(`node${id}`, "log"), "");
-    rmSync(data(id), { recursive: true });
-    printed("restore", file, "--config", config);
-    assert.ok(JSON.parse(printed("--json", "data", "check", data(id))).ok);
-  }
-}
-
-async function start() {
-  await Promise.all(ALL.map((id) => t.cluster.command("start", String(id))));
-  t.node = (await t.cluster.waitLeader()) - 1;
-  await until(() => t.json("queue list"));
 }
 
 before(
@@ -134,8 +114,8 @@ test("an erased job's id leads to a later job, but not to an earlier one", async
 for (const version of [2, 1])
   test(`a backup in format version ${version} has only the remaining messages`, { timeout: 240000 }, async () => {
     if (version === 1) {
-      await restore(join(root, "tests/fixtures/a4eb0e1b2/backup"));
-      await start();
+      t.restore(join(root, "tests/fixtures/a4eb0e1b2/backup"));
+      await t.start();
     }
     assert.equal((await t.json("cluster format-version")).format_version, version);
     // The delayed messages of an ordered queue are in segments that have a key table.
@@ -157,7 +137,7 @@ for (const version of [2, 1])
     assert.deepEqual(bodies(await t.consume("copy", remaining.length)), remaining);
 
     // No node has an intact copy of the largest segment, so the repair must merge single messages.
-    await restore(file);
+    t.restore(file);
     const size = (name) => readFileSync(name).length;
     const largest = (id) => segments(id).reduce((a, b) => (size(b) > size(a) ? b : a));
     const intact = readFileSync(largest(1));
@@ -170,7 +150,7 @@ for (const version of [2, 1])
         damaged[at + intact.readUInt32LE(at) - 50] ^= 1;
       writeFileSync(largest(id), damaged);
     }
-    await start();
+    await t.start();
     await until(() => backup());
     assert.ok(readFileSync(largest(t.node + 1)).equals(intact));
     await t.json("msg promote later --all --yes");

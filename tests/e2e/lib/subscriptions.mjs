@@ -1,11 +1,14 @@
 // The shared helpers of the topic tests: holdfastctl commands, and clients of any queue, topic or subscription.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
+import { randomUUID } from "node:crypto";
 import { once } from "node:events";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
+import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { Api } from "./api.mjs";
-import { Client, Cluster, program, until } from "./harness.mjs";
+import { Client, Cluster, printed, program, until } from "./harness.mjs";
 
 /** A time that is earlier than every message of a test. */
 export const EARLY = new Date(Date.now() - 3600000).toISOString();
@@ -28,6 +31,29 @@ export class Topics {
     t.cluster = await Cluster.up({ nodes });
     await t.cluster.waitLeader();
     return t;
+  }
+
+  /** Stops the cluster, and replaces it with one that is restored from a backup. */
+  restore(file) {
+    this.cluster.run("down");
+    const token = `cluster-token = restored-${randomUUID()}`;
+    for (const { id } of this.cluster.info.nodes) {
+      const [config, log, data] = ["holdfast.conf", "log", "data"].map((name) =>
+        join(this.cluster.dir, `node${id}`, name),
+      );
+      writeFileSync(config, readFileSync(config, "utf8").replace(/^cluster-token = .*/m, token));
+      writeFileSync(log, "");
+      rmSync(data, { recursive: true });
+      printed("restore", file, "--config", config);
+      assert.ok(JSON.parse(printed("--json", "data", "check", data)).ok);
+    }
+  }
+
+  /** Starts all nodes, and makes the leader the current node. */
+  async start() {
+    await Promise.all(this.cluster.info.nodes.map(({ id }) => this.cluster.command("start", String(id))));
+    this.node = (await this.cluster.waitLeader()) - 1;
+    await until(() => this.json("queue list"));
   }
 
   /** Runs holdfastctl on the current node. `line` is split at spaces, and `more` is not. */

@@ -1,12 +1,13 @@
 // Tests what can be done to a job in flight: a replacement, a cancellation, and a snooze that holds its queue. Requests
 // go to a follower.
 import assert from "node:assert/strict";
+import { join } from "node:path";
 import { after, before, test } from "node:test";
 import * as amqp091 from "../amqp091/support.mjs";
 import { Connection } from "../lib/amqp.mjs";
 import { Api } from "../lib/api.mjs";
 import { publish } from "../lib/batch.mjs";
-import { until } from "../lib/harness.mjs";
+import { root, until } from "../lib/harness.mjs";
 import { scrape, value } from "../lib/monitoring.mjs";
 import { HttpConnection, sqsRequest } from "../lib/sqs_smq.mjs";
 import { Topics } from "../lib/subscriptions.mjs";
@@ -172,5 +173,35 @@ test("a hold lasts at most an hour, is never shortened, and is shown as a rate l
     async () =>
       value(await scrape(t.cluster.info.nodes[leader - 1]), "holdfast_queue_rate_limited", { queue: "long" }) === 1,
   );
+  await consumer.drop();
+});
+
+// This test replaces the cluster, so it must be the last one.
+test("in format version 1, each option works or reports that it needs the next version", async () => {
+  t.restore(join(root, "tests/fixtures/a4eb0e1b2/backup"));
+  await t.start();
+  t.node = (t.node + 1) % 3;
+  assert.equal((await t.json("cluster format-version")).format_version, 1);
+  const { consumer, id } = await startJob("first-format");
+
+  const replacement = await t.json("pub first-format two --job-id a --replace");
+  assert.deepEqual([replacement.job, replacement.started], ["replaced", undefined]);
+  assert.equal((await revocation(consumer)).id, id);
+  assert.equal((await consumer.message()).id, replacement.id);
+
+  assert.equal((await t.json("job cancel first-format a --in-flight")).started, true);
+  assert.equal((await revocation(consumer)).id, replacement.id);
+
+  for (const body of ["snoozed", "next"]) await t.json(`pub first-format ${body}`);
+  const snooze = async ({ id }) => (await consumer.ask({ id, ack: 0, snooze: 3600, hold: true })).held;
+  assert.equal(await snooze(await consumer.message()), false);
+  const next = await consumer.message();
+  assert.equal(next.body, "next");
+
+  await t.json("queue create first-limit key-mode=limit key-limit=1");
+  await t.refused(7, /cluster format-version/, "queue set first-limit key-mode=fair key-limit=1");
+
+  await t.json("cluster format-version 2");
+  assert.equal(await snooze(next), true);
   await consumer.drop();
 });
