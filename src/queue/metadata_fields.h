@@ -92,8 +92,8 @@
 #define METADATA_SKIPPED_POLICY       "skippedPolicy"
 /* Marks a restored or moved object whose policy has no counterpart in this cluster yet. */
 #define METADATA_KEEPS_POLICY         "keepsPolicy"
-/* Marks a queue that `definitions apply` has created, until a run has stored the file's policies. A
- * time to live from a policy applies to all of its messages. */
+/* Marks a queue that `definitions apply` has created, until a run has stored the file's policies.
+ * See deletion_awaits_policies(). */
 #define METADATA_AWAITS_POLICIES      "awaitsPolicies"
 /* Marks a declared queue to which an operator has given on-overflow=reject-publish. */
 #define METADATA_KEEPS_REJECTING      "keepsRejecting"

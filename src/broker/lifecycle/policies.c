@@ -154,7 +154,8 @@ remember_past(const struct broker *b, const struct queue *q, struct policy_effec
     const uint64_t ttl_ms = effect->settings[SETTING_MESSAGE_TTL_MS];
     struct bytes map = {0};
     bytes_put_slice(&map, blob_slice(effect->metadata));
-    if (ttl_ms != q->settings[SETTING_MESSAGE_TTL_MS] && !deletion_awaits_policies(q))
+    if (ttl_ms != q->settings[SETTING_MESSAGE_TTL_MS] &&
+        !deletion_awaits_policies(q, blob_slice(effect->metadata)))
         earlier_ttl_add(q, ttl_ms, b->clock.time_ms, &map);
     note_dropping_policy(b, q, &map);
     blob_put(effect->metadata);

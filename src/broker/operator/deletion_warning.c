@@ -64,23 +64,23 @@ archive_warning(const struct queue *q, const uint64_t *values)
 }
 
 bool
-deletion_awaits_policies(const struct queue *q)
+deletion_awaits_policies(const struct queue *q, struct slice map)
 {
     return metadata_has(metadata_slice(q->metadata), METADATA_AWAITS_POLICIES) &&
-           q->counts.in_flight == 0 && ledger_removed(q, REMOVED_ACKED) == 0;
+           q->counts.in_flight == 0 && ledger_removed(q, REMOVED_ACKED) == 0 &&
+           forward_target_get(q->name, map, &(struct forward_target){0});
 }
 
 /* Returns true if a shorter time to live may remove the pending messages of q. New metadata comes from
- * policies_plan(), which lets them keep their own unless q is new. The first time to live of a new delay
- * queue only forwards them. */
+ * policies_plan(), which lets them keep their own unless q is a new delay queue. Its first time to live
+ * only forwards them. */
 static bool
 expires_pending(const struct queue *q, struct blob *metadata)
 {
     if (metadata == q->metadata || earlier_ttl_is_extended(q))
         return true;
-    return deletion_awaits_policies(q) &&
-           (q->settings[SETTING_MESSAGE_TTL_MS] != SETTING_NO_LIMIT ||
-            !forward_target_get(q->name, metadata_slice(metadata), &(struct forward_target){0}));
+    return deletion_awaits_policies(q, metadata_slice(metadata)) &&
+           q->settings[SETTING_MESSAGE_TTL_MS] != SETTING_NO_LIMIT;
 }
 
 static const char *
@@ -114,7 +114,7 @@ compare_rules(const struct queue *q, const struct queue *changed)
     if (deletes(changed, DEAD_NACK) && !deletes(q, DEAD_NACK))
         return "pending messages that a consumer rejects will be deleted";
     if (values[SETTING_MESSAGE_TTL_MS] < q->settings[SETTING_MESSAGE_TTL_MS] &&
-        !deletion_awaits_policies(q))
+        !deletion_awaits_policies(q, metadata_slice(changed->metadata)))
         return "pending messages keep their time to live, and later ones expire sooner once those "
                "are gone";
     return NULL;

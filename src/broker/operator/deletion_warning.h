@@ -13,8 +13,9 @@ const char *deletion_warning(const struct queue *q, const uint64_t *values, stru
  * alternate exchange that delayed messages may need. */
 bool deletion_endangers_route(const struct queue *q, struct slice map);
 
-/* Returns true if a policy's time to live applies to all messages of q. METADATA_AWAITS_POLICIES can
- * outlast a refused run by months, so it does not count once q has had a consumer at work. */
-bool deletion_awaits_policies(const struct queue *q);
+/* Returns true if a policy's time to live applies to all messages of q, once it has this metadata.
+ * METADATA_AWAITS_POLICIES can outlast a refused run by months, so it counts only for a delay queue,
+ * which has a dead-letter route and has never had a consumer at work. */
+bool deletion_awaits_policies(const struct queue *q, struct slice map);
 
 #endif

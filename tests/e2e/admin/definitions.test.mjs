@@ -568,20 +568,26 @@ test("a run that is refused later prints what it has stored, and the corrected f
   await removeDelayQueues(original, "billing", "mail");
 });
 
-test("a queue from a refused run keeps its backlog under a later time to live, once it has had a consumer", async () => {
+test("a queue from a refused run keeps its backlog under a later time to live, unless it is a delay queue", async () => {
   const original = await exported();
   await apply(delayQueues(["billing", 600000]));
   const steps = [() => ctl("pub late --queue billing-retry")];
   const first = await applyWithHook(delayQueues(["billing", 600000, "biling"], ["mail", 1]), () => steps.shift()?.());
   assert.match(first.err, /partly applied/);
-  for (const body of ["done", "pending"]) ctl(`pub ${body} --queue mail`);
-  const key = ctl("key create mailer --allow mail:consume");
-  await until(async () => (await run(tool, ["sub", "mail", "--count", "1", ...using(key)])).code === 0);
+  const spares = async (queue, policy) => {
+    const { err } = await definitions("apply", write({ vhosts: [{ name: "/" }], policies: [policy] }));
+    assert.match(err, new RegExp(`in ${queue}, pending messages keep their time to live`));
+    assert.equal(ctl(`queue show ${queue}`).messages, 1);
+  };
+  ctl("pub pending --queue mail");
+  await spares("mail", { name: "short", vhost: "/", pattern: "^mail$", definition: { "message-ttl": 1 } });
+
+  // A queue with a dead-letter route is no delay queue if it has had a consumer.
+  for (const body of ["done", "pending"]) ctl(`pub ${body} --queue mail-retry`);
+  const key = ctl("key create mailer --allow mail-retry:consume");
+  await until(async () => (await run(tool, ["sub", "mail-retry", "--count", "1", ...using(key)])).code === 0);
   ctl("key delete mailer --yes");
-  const expiring = { name: "short", vhost: "/", pattern: "^mail$", definition: { "message-ttl": 1 } };
-  const { err } = await definitions("apply", write({ vhosts: [{ name: "/" }], policies: [expiring] }));
-  assert.equal(ctl("queue show mail").messages, 1);
-  assert.match(err, /in mail, pending messages keep their time to live/);
+  await spares("mail-retry", delayQueues(["mail", 1]).policies[0]);
   await removeDelayQueues(original, "billing", "mail");
 });
 
