@@ -56,6 +56,7 @@ const ACTION_TEXTS = {
   "cluster.step_down": ({ node }) => `asked node ${node} to hand over the leadership`,
   "cluster.step_time": () => "stepped cluster time forward",
   "cluster.format_version": (details) => `raised the format version to ${details.format_version}`,
+  "connection.close": ({ address }) => `closed the connection from ${address}`,
   "consumer.end": ({ session }) => `ended the consumer ${session} of`,
   "dlq.purge": (details) => `deleted ${count(details.count, "dead letter")} from`,
   "dlq.redrive": (details) => `redrove ${count(details.count, "dead letter")} from`,

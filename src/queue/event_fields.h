@@ -135,7 +135,8 @@ enum events_list {
     X(EVENT_CONSUMER_END, 2, "consumer.end", EVENTS_AUDIT) \
     X(EVENT_STEP_DOWN, 2, "cluster.step_down", EVENTS_AUDIT) \
     X(EVENT_RESCHEDULE, 2, "msg.reschedule", EVENTS_AUDIT) \
-    X(EVENT_BACKUP_RECORD, 2, "backup.record", EVENTS_AUDIT)
+    X(EVENT_BACKUP_RECORD, 2, "backup.record", EVENTS_AUDIT) \
+    X(EVENT_CONNECTION_CLOSE, 2, "connection.close", EVENTS_AUDIT)
 
 enum event_action {
 #define X(constant, since, name, lists) constant,

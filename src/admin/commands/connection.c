@@ -1,4 +1,4 @@
-/* Implements "client list" and "management close", which need no leader.
+/* Implements "client list" and "management close". The list needs no leader.
  *
  * The list is ordered by node and then by connection id, and a position is "NODE,ID". Each page has
  * the rows of one node. If that is another node, this node asks it for the page. Nodes that cannot
@@ -11,6 +11,7 @@
 #include "base/minmax.h"
 #include "base/now.h"
 #include "base/text/text.h"
+#include "broker/core/audit.h"
 #include "broker/core/work.h"
 #include "node/connections.h"
 #include "node/members.h"
@@ -260,28 +261,52 @@ handle_client_list(struct command *command)
 
 /* --- Closing --- */
 
-/* An address does not show its node, so every reachable node is asked in turn. */
+/* An address does not show its node, so every reachable node is asked in turn. The leader does that
+ * for the management API, and records the audit event. */
 struct closing {
-    bool has_closed;
+    uint64_t closed_node; /* A node that has closed a connection, or 0. */
     uint64_t failed_node; /* A node that has not done its part, or 0. */
 };
 
 static void close_from(struct command *command, uint64_t from);
+
+static bool
+can_audit(struct command *command)
+{
+    return broker_is_leading(command_broker(command)) &&
+           replica_accepts_commands(command->node->replica);
+}
+
+static void
+reply_closed(struct command *command)
+{
+    const struct closing *closing = command->context;
+    struct broker *b = command_broker(command);
+    if (can_audit(command)) {
+        broker_set_actor(b, &command->actor);
+        (void)broker_audit_node(b, &(struct node_event){.action = EVENT_CONNECTION_CLOSE,
+                                                        .node = closing->closed_node,
+                                                        .address = command->args[0]});
+        broker_set_actor(b, NULL);
+    }
+    command_done(command);
+}
 
 static void
 peer_closed_cb(void *ctx, struct command *reply)
 {
     struct command *command = ctx;
     struct closing *closing = command->context;
-    closing->has_closed |= reply->exit == EXIT_DONE;
+    if (reply->exit == EXIT_DONE)
+        closing->closed_node = reply->peer;
     if (reply->exit != EXIT_DONE && reply->exit != EXIT_NOT_FOUND)
         closing->failed_node = reply->peer;
     /* This node may be stopping, and can then ask no other. */
-    if (reply->exit == EXIT_NO_LEADER && !closing->has_closed)
+    if (reply->exit == EXIT_NO_LEADER && closing->closed_node == 0)
         command_fail(command, EXIT_NO_LEADER, "node %" PRIu64 " did not reply: try again",
                      reply->peer);
     else if (reply->exit == EXIT_NO_LEADER)
-        command_done(command);
+        reply_closed(command);
     else
         close_from(command, reply->peer + 1);
 }
@@ -307,14 +332,14 @@ close_from(struct command *command, uint64_t from)
     struct closing *closing = command->context;
     uint64_t node = find_member(command, from, true);
     if (node == command->node->config->node_id) {
-        closing->has_closed |=
-            node_close_connections(command->node, slice_from_text(command->args[0])) > 0;
+        if (node_close_connections(command->node, slice_from_text(command->args[0])) > 0)
+            closing->closed_node = node;
         node = find_member(command, node + 1, true);
     }
     if (node != 0)
         ask_peer_to_close(command, node);
-    else if (closing->has_closed)
-        command_done(command);
+    else if (closing->closed_node != 0)
+        reply_closed(command);
     else if (closing->failed_node != 0)
         command_fail(command, EXIT_REFUSED,
                      "the connection may be on node %" PRIu64
@@ -327,6 +352,12 @@ close_from(struct command *command, uint64_t from)
 void
 handle_management_close(struct command *command)
 {
+    /* A request from another node has no login. */
+    if (command->login != NULL && !can_audit(command)) {
+        command_fail(command, EXIT_NO_LEADER,
+                     "only the leader can close a connection: use DELETE /api/connections/NAME");
+        return;
+    }
     command->context = mem_calloc(1, sizeof(struct closing));
     close_from(command, 0);
 }

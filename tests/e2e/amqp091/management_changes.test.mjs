@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { Connection } from "../lib/amqp.mjs";
 import { Api } from "../lib/api.mjs";
-import { Cluster, until } from "../lib/harness.mjs";
+import { Cluster, printed, until } from "../lib/harness.mjs";
 import { closeAll, connect, failure, get, openChannel, publish } from "./support.mjs";
 
 let cluster, admin, leader;
@@ -231,6 +231,8 @@ test("a key that may manage everything closes a connection of any node, and its 
     const { name } = await until(async () => (await read("connections")).find(isWanted));
     return `DELETE connections/${encodeURIComponent(name)}`;
   };
+  const closings = () =>
+    printed("audit", "--json", "--socket", cluster.info.nodes[0].socket).match(/.*"connection\.close".*/g) ?? [];
   for (const [i, node] of cluster.info.nodes.entries()) {
     const options = { vhost: "shop", key: cluster.info.access_key, clientProperties: { connection_name: `c${i}` } };
     const connection = await connect(node.amqp_login, options);
@@ -240,6 +242,9 @@ test("a key that may manage everything closes a connection of any node, and its 
     await expect([[request, undefined, 204]], manager);
     assert.match((await failure(connection)).message, /320.*An operator has closed/);
     await until(async () => (await ask(request)).status === 404);
+    const { who, details } = JSON.parse(await until(() => closings()[i]));
+    assert.deepEqual([who, details.node, closings().length], ["manager", node.id, i + 1]);
+    assert.equal(request, `DELETE connections/${encodeURIComponent(details.address)}`);
   }
   assert.equal(String((await get(spared, "closing")).content), "job");
 
