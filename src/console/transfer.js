@@ -32,7 +32,7 @@ export async function runWithExpiryCheck(command, fields) {
     openDialog({
       title: "The messages may expire",
       view: () => [
-        h("p", "A time to live deletes the messages that no consumer takes in time. Nothing has been changed yet."),
+        h("p", "A time to live removes the messages that no consumer takes in time. Nothing has been changed yet."),
         buttonRow(closeButton("Cancel", { autofocus: true }), button("Continue anyway", accept, { class: "danger" })),
       ],
       onclose: () => answer(false),

@@ -277,7 +277,7 @@ enum failure_kind {
       "periods. A topic name can have up to 256.")                                                                      \
     /* Redrives, moves and replays */                                                  \
     X(FAILURE_MAY_EXPIRE, 629, 1, CONFLICT,                                            \
-      "A time to live would delete the messages that no consumer takes in time. It is " \
+      "A time to live would remove the messages that no consumer takes in time. It is " \
       "the target queue's message-ttl-ms or the message's own. Accept that with --yes.") \
     /* Topics */                                                                       \
     X(FAILURE_NO_TOPIC, 630, 1, ABSENT, "There is no such topic.")                     \

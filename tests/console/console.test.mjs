@@ -433,7 +433,7 @@ describe("the console", () => {
     ctl("queue", "set", "brief", "message-ttl-ms=3600000", "--yes");
     await tab.visit(`message/${id}/brief`, "oops");
     await tab.click("Redrive 1");
-    await tab.sees("A time to live deletes");
+    await tab.sees("A time to live removes");
     await tab.answer("Cancel");
     await tab.sees("Nothing was changed.");
     assert.equal(brief.show().dead_letter, 3);

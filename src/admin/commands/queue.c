@@ -13,6 +13,7 @@
 #include "broker/core/dead_letters.h"
 #include "broker/core/leader_queue.h"
 #include "broker/delivery/trim.h"
+#include "broker/operator/deletion_warning.h"
 #include "broker/operator/forwarded_tally.h"
 #include "diagnostics/dead_route.h"
 #include "diagnostics/declared.h"
@@ -23,6 +24,7 @@
 #include "queue/senders.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
+#include "queue/trash/trash.h"
 #include "queue/work_steps.h"
 
 #include <string.h>
@@ -299,8 +301,9 @@ handle_queue_pause_or_resume(struct command *command)
                  (unsigned long long)q->counts.in_flight);
     if (is_pause && queue_has_ttl(q) && !queue_forwards(q) &&
         (trim_may_expire(q, NULL) || !q->stops_ttl))
-        bytes_put_text(&command->text,
-                       "\nwarning: a time to live deletes messages also during the pause");
+        bytes_printf(&command->text,
+                     "\nwarning: a time to live deletes messages also during the pause%s",
+                     trash_accepts(q, TRASH_EXPIRED) ? DELETION_TRASH_NOTE : "");
     command_reply(command);
 }
 

@@ -12,8 +12,11 @@
 #include "base/text/plural.h"
 #include "broker/core/internal.h"
 #include "broker/delivery/trim.h"
+#include "queue/trash/trash.h"
 
 #include <string.h>
+
+#define EXPIRY_WARNING "a time to live deletes the messages that no consumer takes in time"
 
 /* Estimates a replay's duration from its dry run. The result is the time needed to read
  * the archive or the time that the rate limit implies, whichever is longer. Delays
@@ -29,7 +32,9 @@ estimate_ms(const struct queue_task *task)
 void
 command_warn_of_expiry(struct command *command, struct json_writer *w)
 {
-    const char *warning = "a time to live deletes the messages that no consumer takes in time";
+    const char *warning = trash_is_enabled(command_state(command)) ? EXPIRY_WARNING
+                              " (the trash keeps them, except with expect-drops=yes)"
+                                                                   : EXPIRY_WARNING;
     json_put_string(w, "warning", warning);
     bytes_printf(&command->text, "\nwarning: %s, so the command requires --yes", warning);
 }

@@ -10,8 +10,18 @@
 #include "queue/metadata.h"
 #include "queue/senders.h"
 #include "queue/topic/subscription.h"
+#include "queue/trash/trash.h"
 
 #include <string.h>
+
+/* Completes a literal warning about a rule of q, which has the settings `values`. */
+#define WARNING(q, values, text) (rules_fill_trash(q, values) ? text DELETION_TRASH_NOTE : text)
+
+static bool
+rules_fill_trash(const struct queue *q, const uint64_t *values)
+{
+    return trash_accepts(q, TRASH_EXPIRED) && values[SETTING_EXPECT_DROPS] == 0;
+}
 
 /* Returns true if `values` lowers a setting for which 0 sets no limit. */
 static bool
@@ -90,16 +100,17 @@ limit_warning(const struct queue *q, const uint64_t *values, struct blob *metada
     uint64_t old_expires_ms = metadata_number(metadata_slice(q->metadata), METADATA_EXPIRES_MS);
     if (q->counts.messages + coming > 0 && expires_ms != 0 &&
         (old_expires_ms == 0 || expires_ms < old_expires_ms))
-        return "the queue will be deleted with its messages if it stays unused";
+        return WARNING(q, values, "the queue will be deleted with its messages if it stays unused");
     if (q->counts.messages - q->counts.dead + coming == 0)
         return NULL;
     if (is_tightened(q, values, SETTING_RETENTION_SECS))
-        return "the shorter retention-secs may delete pending messages";
+        return WARNING(q, values, "the shorter retention-secs may delete pending messages");
     if (values[SETTING_MESSAGE_TTL_MS] < q->settings[SETTING_MESSAGE_TTL_MS] &&
         expires_pending(q, metadata))
-        return "the shorter message-ttl-ms may remove pending messages";
+        return WARNING(q, values, "the shorter message-ttl-ms may remove pending messages");
     if (starts_dropping(q, values, coming))
-        return "with on-overflow=drop-head, the length limit may remove pending messages";
+        return WARNING(q, values,
+                       "with on-overflow=drop-head, the length limit may remove pending messages");
     return NULL;
 }
 
@@ -110,9 +121,9 @@ compare_rules(const struct queue *q, const struct queue *changed)
     const uint64_t *values = changed->settings;
     if (deletes(changed, DEAD_ATTEMPTS) &&
         (!deletes(q, DEAD_ATTEMPTS) || lowers_delivery_limit(q, values)))
-        return "pending messages that reach the delivery limit will be deleted";
+        return WARNING(q, values, "pending messages that reach the delivery limit will be deleted");
     if (deletes(changed, DEAD_NACK) && !deletes(q, DEAD_NACK))
-        return "pending messages that a consumer rejects will be deleted";
+        return WARNING(q, values, "pending messages that a consumer rejects will be deleted");
     if (values[SETTING_MESSAGE_TTL_MS] < q->settings[SETTING_MESSAGE_TTL_MS] &&
         !deletion_awaits_policies(q, metadata_slice(changed->metadata)))
         return "pending messages keep their time to live, and later ones expire sooner once those "
@@ -137,20 +148,26 @@ later_warning(const struct queue *q, const uint64_t *values, struct blob *metada
 
 /* A busy queue is empty for most of the time, so these warnings do not depend on its messages. */
 static const char *
-route_warning(const struct queue *q, struct slice map)
+route_warning(const struct queue *q, const uint64_t *values, struct slice map)
 {
     const struct slice old_map = metadata_slice(q->metadata);
     struct forward_target old, now;
     if (!forward_target_get(q->name, old_map, &old))
         return NULL;
     if (!forward_target_get(q->name, map, &now))
-        return "the dead-letter exchange is removed, so failed and expired messages may be deleted";
+        return WARNING(
+            q, values,
+            "the dead-letter exchange is removed, so failed and expired messages may be deleted");
     if (!slice_equal(old.exchange, now.exchange) || old.has_key != now.has_key ||
         !slice_equal(old.key, now.key))
-        return "the dead-letter route changes, and expired messages are deleted if it leads "
-               "nowhere";
+        return WARNING(
+            q, values,
+            "the dead-letter route changes, and expired messages are deleted if it leads "
+            "nowhere");
     if (forward_is_at_least_once(old_map) && !forward_is_at_least_once(map))
-        return "without at-least-once, expired messages that reach no queue will be deleted";
+        return WARNING(
+            q, values,
+            "without at-least-once, expired messages that reach no queue will be deleted");
     return NULL;
 }
 
@@ -170,7 +187,8 @@ alternate_warning(const struct queue *q, struct slice map)
 bool
 deletion_endangers_route(const struct queue *q, struct slice map)
 {
-    return (q->topic != NULL ? alternate_warning(q, map) : route_warning(q, map)) != NULL;
+    return (q->topic != NULL ? alternate_warning(q, map) : route_warning(q, q->settings, map)) !=
+           NULL;
 }
 
 const char *
@@ -180,13 +198,15 @@ deletion_warning(const struct queue *q, const uint64_t *values, struct blob *met
         const char *alternate = alternate_warning(q, metadata_slice(metadata));
         return alternate != NULL ? alternate : archive_warning(q, values);
     }
-    const char *route = route_warning(q, metadata_slice(metadata));
+    const char *route = route_warning(q, values, metadata_slice(metadata));
     /* The cluster has accepted these messages, and they may yet arrive in q. */
     const uint64_t coming = queue_lag(q->state, q) + senders_count_delayed_quickly(q->state, q);
     const char *pending = limit_warning(q, values, metadata, coming);
     if (route != NULL && pending != NULL)
-        return "the dead-letter route changes, and the new limits may delete pending messages or "
-               "the whole queue";
+        return WARNING(
+            q, values,
+            "the dead-letter route changes, and the new limits may delete pending messages or "
+            "the whole queue");
     if (pending == NULL)
         pending = route;
     if (pending == NULL && q->counts.messages - q->counts.dead + coming > 0)
@@ -194,6 +214,9 @@ deletion_warning(const struct queue *q, const uint64_t *values, struct blob *met
     if (dead_letters_count(q->state, q) == 0 ||
         !is_tightened(q, values, SETTING_DLQ_RETENTION_SECS))
         return pending;
-    return pending != NULL ? "these settings may delete both pending messages and dead letters"
-                           : "the shorter dlq-retention-secs may delete existing dead letters";
+    return pending != NULL
+               ? WARNING(q, values,
+                         "these settings may delete both pending messages and dead letters")
+               : WARNING(q, values,
+                         "the shorter dlq-retention-secs may delete existing dead letters");
 }

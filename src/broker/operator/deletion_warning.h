@@ -4,6 +4,9 @@
 
 #include "queue/state.h"
 
+/* Ends a warning about a removal that trash_accepts(). */
+#define DELETION_TRASH_NOTE " (the trash keeps deleted durable messages)"
+
 /* Returns a static warning if q has messages that it may delete once it has these SETTING_COUNT
  * values and this metadata, or if it would lose its dead-letter route, or an alternate exchange that
  * delayed messages may need. Otherwise returns NULL. */

@@ -435,7 +435,10 @@ test("a policy that may delete messages warns, is audited and logged, and spares
   ok("queue", "create", "plain");
   for (const queue of ["declared", "plain"]) for (const body of "ab") await publish(ch, "", queue, body);
   const set = ["policy", "set", "short", ".*", '{"max-length":1}', "--priority=-2"];
-  assert.match(ctl(...set, "--dry-run").warning, /^in declared, .* may remove pending messages$/);
+  assert.match(
+    ctl(...set, "--dry-run").warning,
+    /^in declared, .* may remove pending messages \(the trash keeps .*\)$/,
+  );
   assert.deepEqual(ctl("policy", "list").policies, []);
   assert.match(ok(...set), /is created\nwarning: in declared/);
   assert.match(ok("policy", "list"), /^\/ +short +\.\* +all +-2 /m);
