@@ -15,12 +15,18 @@
 #define MARGIN_BYTES 1000000
 
 static void
-setup(void)
+begin_with_trash(uint64_t budget_bytes)
 {
     uint64_t batch;
-    begin(BUDGET, SEGMENT / 4, KEY_MODE_NONE);
+    begin(budget_bytes, SEGMENT / 4, KEY_MODE_NONE);
     ck_assert_int_eq(broker_raise_format_version(w.b, TRASH_SINCE, &batch), ST_OK);
     tick(1);
+}
+
+static void
+setup(void)
+{
+    begin_with_trash(BUDGET);
 }
 
 static void
@@ -158,13 +164,55 @@ START_TEST(a_queue_that_is_purged_every_minute_does_not_displace_a_younger_one)
 }
 END_TEST
 
+START_TEST(the_bin_of_a_rule_stops_at_its_size_and_counts_what_it_misses)
+{
+    const uint32_t size_bytes = 1000000, fitting = BIN_RULE_MAX_BYTES / size_bytes;
+    set_setting(&w, SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD);
+    set_setting(&w, SETTING_MAX_LENGTH, 1);
+    for (uint32_t i = 0; i < fitting + 3; i++)
+        publish(&w, (struct publication){i, .size_bytes = size_bytes});
+    run_for(100, 10);
+    const struct queue *bin = trash_bin_from(w.state, 0);
+    ck_assert_uint_eq(bin->counts.messages, fitting);
+    ck_assert_uint_eq(bin_missed(bin), 2);
+    ck_assert_uint_eq(demo()->counts.messages, 1);
+}
+END_TEST
+
+/* Page-out is turned off (0) or possible (1). */
+START_TEST(a_resident_bin_yields_to_short_memory_unless_it_can_be_paged_out)
+{
+    begin_with_trash(_i == 0 ? 0 : BUDGET);
+    delete_backlog("lost", 100);
+    ck_assert_uint_eq(count_of("lost"), 100);
+    w.b->memory.has_pressure = true;
+    run_for(200, 10);
+    ck_assert_uint_eq(count_of("lost"), _i == 0 ? 0 : 100);
+    teardown();
+}
+END_TEST
+
+START_TEST(a_bin_is_paged_out_before_a_queue)
+{
+    const uint32_t count = BUDGET / (BODY_BYTES + MESSAGE_COST_BYTES) * 6 / 10;
+    delete_backlog("lost", count);
+    publish_many((struct publication){0}, count);
+    run_for(200, 10);
+    ck_assert_uint_gt(trash_bin_from(w.state, 0)->counts.paged, 0);
+    ck_assert_uint_eq(demo()->counts.paged, 0);
+    ck_assert_uint_eq(count_of("lost"), count);
+}
+END_TEST
+
 Suite *
 suite_trash(void)
 {
     Suite *suite = suite_create("trash");
-    TCase *old = tcase_create("version 1");
+    TCase *own = tcase_create("own setup");
     TCase *tc = tcase_create("trash");
-    tcase_add_test(old, version_1_has_no_trash);
+    tcase_add_test(own, version_1_has_no_trash);
+    tcase_add_loop_test(own, a_resident_bin_yields_to_short_memory_unless_it_can_be_paged_out, 0,
+                        2);
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_set_timeout(tc, 120);
     tcase_add_test(tc, a_deleted_backlog_keeps_its_files_and_returns_in_order);
@@ -173,7 +221,9 @@ suite_trash(void)
     tcase_add_test(tc, the_largest_source_yields_to_a_filling_disk);
     tcase_add_test(tc, many_short_lived_queues_do_not_displace_an_old_one);
     tcase_add_test(tc, a_queue_that_is_purged_every_minute_does_not_displace_a_younger_one);
-    suite_add_tcase(suite, old);
+    tcase_add_test(tc, the_bin_of_a_rule_stops_at_its_size_and_counts_what_it_misses);
+    tcase_add_test(tc, a_bin_is_paged_out_before_a_queue);
+    suite_add_tcase(suite, own);
     suite_add_tcase(suite, tc);
     return suite;
 }
