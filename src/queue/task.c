@@ -18,7 +18,10 @@
 #include <string.h>
 
 /* The encoded text size of a redrive that has no text filter. */
-#define NO_TEXT UINT16_MAX
+#define NO_TEXT             UINT16_MAX
+/* The flags that end the selection of a stored task. */
+#define FLAG_FORBIDS_EXPIRY 1
+#define FLAG_AS_OF          2
 
 static uint32_t
 count_tasks(const struct queue *q)
@@ -176,6 +179,10 @@ task_set(struct state *s, struct queue *q, const struct queue_task *task)
     if (s->snapshot != NULL)
         snapshot_touch_queue(s->snapshot, q);
     queue_request_scan(q);
+    /* A follower has not counted the messages of durability 0. If it becomes the leader, it must not
+     * give a later message an order number that the task selects. */
+    if (q->next_order < task->as_of.order)
+        q->next_order = task->as_of.order;
     const struct queue_task *old = task_by_id(q, &task->id);
     assert((task->state != TASK_RUNNING || task_running(q, task->kind) == old) &&
            "the record starts a second task of the same kind");
@@ -317,7 +324,18 @@ code_selection(struct record_codec c, struct queue_task *task)
         code_raw(c, task->text, task->text_size);
     code_condition(c, task->match.text, &task->match.text_size);
     code_condition(c, task->match.attribute, &task->match.attribute_size);
-    code_bool(c, &task->forbids_expiry);
+    uint8_t flags = (task->forbids_expiry ? FLAG_FORBIDS_EXPIRY : 0) |
+                    (task->as_of.before_ms != 0 ? FLAG_AS_OF : 0);
+    CODE_U8(c, flags);
+    code_require(c, flags <= (FLAG_FORBIDS_EXPIRY | FLAG_AS_OF));
+    if (c.is_decoding)
+        task->forbids_expiry = (flags & FLAG_FORBIDS_EXPIRY) != 0;
+    if ((flags & FLAG_AS_OF) != 0 && code_require_version(c, TASK_AS_OF_SINCE)) {
+        CODE_U64(c, task->as_of.before_ms);
+        CODE_U64(c, task->as_of.order);
+        code_uuid(c, &task->as_of.last);
+        code_require(c, task->as_of.before_ms != 0);
+    }
 }
 
 static void

@@ -2,9 +2,10 @@
  *
  * The dry run takes a struct as_of, waits until as_of_has_passed(), and counts with it. The client
  * gets it as a text and sends that back with the real command, which selects only the messages that
- * as_of_includes(). The leader stores nothing in between, and no log record changes.
+ * as_of_includes(). The leader stores nothing in between.
  *
- * Most fields mean nothing to another leader, so a failover makes an as_of outdated.
+ * Most fields mean nothing to another leader, so a failover makes an as_of outdated. A task that has
+ * already started keeps its selection (struct task_as_of).
  *
  * Leader only, and core thread only. */
 #ifndef HF_BROKER_AS_OF_H

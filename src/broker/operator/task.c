@@ -69,7 +69,7 @@ struct task_runner {
     /* See steer_own_pass(). The main scan continues after `resume` when that pass ends. */
     enum { OWN_PASS_NONE, OWN_PASS_RUNNING, OWN_PASS_DONE } own_pass;
     struct uuid resume;
-    struct as_of *as_of; /* A copy of task_spec.as_of, or NULL. */
+    struct as_of *as_of; /* A copy of task_spec.as_of, or of its stored fields, or NULL. */
     struct backfill backfill;
     struct admin_op op;
 };
@@ -122,7 +122,10 @@ share_ms(const struct queue_task *task, uint64_t messages)
 }
 
 static void
-task_runner_new(struct broker *b, struct leader_queue *lq, const struct queue_task *task)
+task_runner_new(struct broker *b,
+                struct leader_queue *lq,
+                const struct queue_task *task,
+                const struct as_of *as_of)
 {
     struct task_runner *task_runner = mem_calloc(1, sizeof *task_runner);
     assert(lq->task_runners[task->kind] == NULL);
@@ -132,6 +135,13 @@ task_runner_new(struct broker *b, struct leader_queue *lq, const struct queue_ta
     task_runner->timer.tenant = lq->queue->tenant;
     task_runner->lq = lq;
     task_runner->kind = task->kind;
+    const struct as_of stored = {.queue = lq->queue->number,
+                                 .before_ms = task->as_of.before_ms,
+                                 .order = task->as_of.order,
+                                 .last = task->as_of.last};
+    if (as_of == NULL && stored.before_ms != 0)
+        as_of = &stored;
+    task_runner->as_of = as_of == NULL ? NULL : mem_copy(as_of, sizeof *as_of);
     task_runner->source = task_source(b->state, lq->queue, task_scan_kind(task))->number;
     admin_op_begin(b, &task_runner->op, admin_op_task_tenant(b, task->credential));
     task_runner->backfill = (struct backfill){.lq = lq,
@@ -161,7 +171,7 @@ task_runners_queue_init(struct broker *b, struct leader_queue *lq)
     for (enum task_kind kind = 0; kind < TASK_KINDS; kind++) {
         const struct queue_task *task = task_running(lq->queue, kind);
         if (task != NULL && kind != TASK_IMPORT) /* A client drives an import. */
-            task_runner_new(b, lq, task);
+            task_runner_new(b, lq, task, NULL);
     }
 }
 
@@ -899,10 +909,17 @@ plan(struct broker *b, const struct queue *q, const struct task_spec *spec, stru
 }
 
 static void
-copy_filters(const struct task_spec *spec, struct queue_task *task)
+copy_filters(const struct broker *b,
+             const struct queue *q,
+             const struct task_spec *spec,
+             struct queue_task *task)
 {
     if (spec->as_of != NULL)
         task->before_ms = min_u64(task->before_ms, spec->as_of->before_ms);
+    /* The as_of comes from a client, so its order must not raise q->next_order. */
+    if (spec->as_of != NULL && format_has(b->state->format_version, TASK_AS_OF_SINCE))
+        task->as_of = (struct task_as_of){
+            spec->as_of->before_ms, min_u64(spec->as_of->order, q->next_order), spec->as_of->last};
     task->scope = (uint8_t)spec->scope;
     task->match = spec->match;
     task->key_size = (uint8_t)spec->key.size;
@@ -946,7 +963,7 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
         .max = spec->max,
         .forbids_expiry = spec->forbids_expiry && !task_has_cursor(spec->kind),
     };
-    copy_filters(spec, &task);
+    copy_filters(b, q, spec, &task);
     enum failure code = plan(b, q, spec, &task);
     if (code != FAILURE_NONE)
         return code;
@@ -987,9 +1004,8 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
         store_daily(b, limited, &counts);
     decide(b, leader_queue_use(q), &task);
     audit_task(b, q, &task, spec->text != NULL || message_match_is_set(&task.match));
-    task_runner_new(b, leader_queue_use(q), &task);
+    task_runner_new(b, leader_queue_use(q), &task, spec->as_of);
     struct task_runner *task_runner = leader_queue_use(q)->task_runners[task.kind];
-    task_runner->as_of = spec->as_of == NULL ? NULL : mem_copy(spec->as_of, sizeof *spec->as_of);
     use_queues(b, task_runner, &task);
     if (task.kind == TASK_PROMOTE)
         catch_ups_hurry(b, leader_queue_use(q));
@@ -1037,5 +1053,5 @@ task_resume_replay(struct broker *b, const struct queue *q, const struct queue_t
 {
     decide(b, leader_queue_use(q), task);
     audit_task(b, q, task, false);
-    task_runner_new(b, leader_queue_use(q), task);
+    task_runner_new(b, leader_queue_use(q), task, NULL);
 }

@@ -138,6 +138,7 @@ record_task_is_valid(const struct queue_task *task)
     return task->kind < TASK_KINDS && task->state <= TASK_FAILED &&
            (task->failure != 0) == (task->state == TASK_FAILED) && is_time(task->started_ms) &&
            is_time(task->ended_ms) && is_time(task->before_ms) && task->moved <= task->total &&
+           is_time(task->as_of.before_ms) && is_number(task->as_of.order) &&
            task->merged <= task->moved && is_number(task->total) &&
            task->reasons < 1u << DEAD_REASONS && task->key_size <= sizeof task->key &&
            task->text_size <= sizeof task->text && task->scope < PROMOTE_SCOPES &&

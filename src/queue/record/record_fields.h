@@ -347,6 +347,16 @@ struct task_restore {
     uint64_t source_hash; /* The bin_source_hash() of the bins. */
 };
 
+#define TASK_AS_OF_SINCE 2
+
+/* The fields of struct as_of (broker/operator/as_of.h) that a task needs after a failover. All are 0 if
+ * the task has no as_of, and in format version 1. */
+struct task_as_of {
+    uint64_t before_ms;
+    uint64_t order;
+    struct uuid last;
+};
+
 /* The kinds of messages that a redrive or move can leave behind. */
 enum task_remainder {
     REMAINING_WAITING,
@@ -440,6 +450,7 @@ struct queue_task {
      * bins' source here. */
     char target_name[LIMIT_QUEUE_NAME_BYTES + 1];
     struct task_restore restore;
+    struct task_as_of as_of;
 };
 
 struct record_task_step {

@@ -325,6 +325,7 @@ fit_task(const struct queue *q, struct queue_task *task)
     fit_id(&task->id);
     /* Later records add to the number of moved messages, which must not overflow. */
     task->moved %= UINT32_MAX;
+    task->as_of.order %= UINT32_MAX;
     return task->state != TASK_RUNNING || task_running(q, task->kind) == task_by_id(q, &task->id);
 }
 

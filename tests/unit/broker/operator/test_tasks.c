@@ -1,5 +1,6 @@
 /* Tests redrive and move tasks (queue/task.h and broker/operator/task.h) and the API requests
  * that manage moves. */
+#include "broker/operator/as_of.h"
 #include "broker/operator/operate.h"
 #include "broker/operator/task.h"
 
@@ -139,6 +140,37 @@ START_TEST(the_next_leader_resumes_a_task_and_skips_newer_dead_letters)
     advance(&w, 5, 1000);
     expect(&w, source(_i), TASK_FINISHED, 3);
     ck_assert_uint_eq(world_queue(&w)->waiting.count, 2);
+    fixture_end(&w);
+}
+END_TEST
+
+/* The question has counted two messages. A third is as old, but lay beyond the question's maximum (0), or
+ * has come from an archive since (1). */
+START_TEST(the_next_leader_moves_only_what_the_question_has_counted)
+{
+    struct world w;
+    struct as_of as_of;
+    uint64_t batch;
+    begin(&w, TASK_MOVE, 0);
+    ck_assert_int_eq(broker_raise_format_version(w.b, 2, &batch), ST_OK);
+    send_text(&w, "taken by a consumer", 0);
+    const struct uuid counted = send_text(&w, "counted", 0);
+    const struct uuid other = send_text(&w, "not counted", 0);
+    as_of_take(w.b, world_queue(&w), &as_of);
+    if (_i == 0)
+        as_of.last = counted;
+    else
+        as_of.order = queue_message(world_queue(&w), &other)->order;
+    advance(&w, 2, 1);
+    receive(&w);
+    const struct task_spec spec = {
+        .kind = TASK_MOVE, .target = slice_from_text("dlq"), .rate = 1, .max = 2, .as_of = &as_of};
+    ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &spec), 0);
+    world_commit(&w);
+    world_fail_over(&w);
+    advance(&w, 5, 1000);
+    expect(&w, "demo", TASK_FINISHED, 1);
+    ck_assert_ptr_nonnull(queue_message(named(&w, "dlq"), &counted));
     fixture_end(&w);
 }
 END_TEST
@@ -598,6 +630,7 @@ suite_tasks(void)
                         TASK_MOVE + 1);
     tcase_add_loop_test(tc, the_next_leader_resumes_a_task_and_skips_newer_dead_letters, 0,
                         TASK_MOVE + 1);
+    tcase_add_loop_test(tc, the_next_leader_moves_only_what_the_question_has_counted, 0, 2);
     tcase_add_test(tc, a_step_waits_for_the_commit_of_the_previous_step);
     tcase_add_test(tc, a_move_keeps_delays_and_counts_what_remains);
     tcase_add_test(tc, a_redrive_passes_many_other_messages_in_a_shared_queue);
