@@ -21,7 +21,8 @@ command_new(struct node *n, void (*done_cb)(void *ctx, struct command *command),
     command->done_cb = done_cb;
     command->done_ctx = done_ctx;
     command->json.is_secret = command->text.is_secret = true;
-    command->deadline_ms = node_now_ms() + CONTROL_DEADLINE_MS;
+    command->reported_ms = node_now_ms();
+    command->deadline_ms = command->reported_ms + CONTROL_DEADLINE_MS;
     return command;
 }
 

@@ -134,7 +134,7 @@ wait_for_digest(struct command *command, struct digest_context *context, uint64_
         context->progress = progress;
         context->progress_ms = now_ms;
     }
-    command->deadline_ms = now_ms + CONTROL_DEADLINE_MS;
+    command_extend(command);
     if (command_is_abandoned(command))
         command_fail(command, EXIT_FAILED, "the client has disconnected");
     else if (now_ms >= context->progress_ms + DIGEST_STALL_MS)

@@ -252,7 +252,7 @@ handle_stats_history(struct command *command)
     const uint64_t before = h->next_queue;
     enum status status = read_queues(command, h);
     if (h->next_queue != before) /* A sum over many queues may take longer than one deadline. */
-        command->deadline_ms = node_now_ms() + CONTROL_DEADLINE_MS;
+        command_extend(command);
     if (status == ST_CLOSED)
         command_fail(command, EXIT_NO_LEADER, "the leader has just changed: try again");
     else if (status == ST_AGAIN && !work_may_continue(b))

@@ -7,7 +7,8 @@ import { createInterface } from "node:readline";
 export async function runOne(path, argv) {
   const socket = net.connect(path);
   socket.write(`${JSON.stringify({ argv })}\n`);
-  const { value } = await createInterface({ input: socket })[Symbol.asyncIterator]().next();
+  let value;
+  for await (value of createInterface({ input: socket })) if (!value.startsWith('{"progress":')) break;
   socket.destroy();
   const reply = JSON.parse(value);
   assert.equal(reply.exit, 0, `${argv.join(" ")}: ${value}`);

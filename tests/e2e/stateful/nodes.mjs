@@ -43,8 +43,8 @@ export function control(node, argv) {
       fail(new Failure(`Node ${node.id} did not reply to ${JSON.stringify(argv).slice(0, 200)} within ${HANG_MS} ms.`)),
     );
     socket.on("data", (more) => {
-      text += more;
-      if (!more.includes("\n")) return;
+      text = (text + more).replaceAll('{"progress":{}}\n', ""); // These lines only keep a client waiting.
+      if (!text.includes("\n")) return;
       done(JSON.parse(text.split("\n", 1)[0]));
       socket.destroy();
     });

@@ -416,7 +416,7 @@ step(struct command *command)
         return;
     }
     command->then_cb = step_done_cb;
-    command->deadline_ms = node_now_ms() + CONTROL_DEADLINE_MS;
+    command_extend(command);
     command_wait_batch(command, context->result.batch);
 }
 

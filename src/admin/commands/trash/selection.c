@@ -160,6 +160,6 @@ command_search_bins(struct command *command)
         return;
     }
     command->then_cb = step_done_cb;
-    command->deadline_ms = node_now_ms() + CONTROL_DEADLINE_MS;
+    command_extend(command);
     command_wait_batch(command, search->result.batch);
 }
