@@ -394,7 +394,7 @@ reply_format_around(const struct request *request,
         break;
     case REPLY_SESSION:
         put_id_field(out, SUCCESS ",\"sessionid\":\"", &reply->id, "\"");
-        if (reply->number != 0 && request->login->is_extended)
+        if (request->rpc.kind == RPC_LOGIN && request->login->is_extended && reply->number != 0)
             put_number_field(out, ",\"resent\":", reply->number - 1);
         break;
     case REPLY_PRODUCER:
