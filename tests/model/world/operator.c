@@ -7,6 +7,7 @@
 #include "queue/task.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
+#include "queue/trash/trash.h"
 #include "tests/model/world/internal.h"
 
 #include <stdio.h>
@@ -166,6 +167,20 @@ struct invocation {
     size_t argc;
 };
 
+/* Replaces a subscriber's alias with the name of its queue, which only a bin may still know. */
+static void
+resolve_subscriber(char word[WORD_BYTES])
+{
+    char alias[NAME_BYTES];
+    QUEUE_AND_BIN_FOREACH (q, world->leader) {
+        script_name_of(q, alias);
+        if (q->topic == NULL && strcmp(alias, word) == 0) {
+            (void)snprintf(word, WORD_BYTES, "%s", q->bin != NULL ? q->bin->source_name : q->name);
+            return;
+        }
+    }
+}
+
 /* Fills in the arguments and options. Returns false after setting the result. */
 static bool
 parse(const struct line *l, struct invocation *x, struct result *ret_result)
@@ -179,8 +194,8 @@ parse(const struct line *l, struct invocation *x, struct result *ret_result)
             put_archive_start(l, word);
         for (char *space = word; (space = strchr(space, '~')) != NULL;)
             *space = ' ';
-        if (script_is_subscriber(word) && find_queue(word) != NULL)
-            (void)snprintf(word, WORD_BYTES, "%s", find_queue(word)->name);
+        if (script_is_subscriber(word))
+            resolve_subscriber(word);
         if ((word[0] == '#' && !resolve(l, word)) ||
             (strcmp(word, "answer") == 0 && !resolve_answer(l, word)))
             return false;
