@@ -4,8 +4,10 @@
  *   adoption          A bin adopts a removed segment unless the removal is final.
  *   restore-scope     Only a running restore takes a message from a bin, and only from its own bins.
  *   restore-reset     A restored message is waiting, has no deliveries, and is last in its queue.
- *   restore-complete  A finished restore has emptied the bins of its source's deletions.
+ *   restore-complete  A finished restore has emptied the bins of its source's deletions, except
+ *                     for jobs that it reports as remaining, because their ids can be in use.
  *   restore-ends      No restore is running at the end. */
+#include "base/minmax.h"
 #include "queue/backlog/backlog_internal.h"
 #include "queue/task.h"
 #include "queue/trash/trash.h"
@@ -73,6 +75,17 @@ newest_restore(const struct state *state)
     return q == NULL ? NULL : task_by_age(q, 0);
 }
 
+static uint64_t
+count_jobs(const struct queue *bin)
+{
+    uint64_t count = 0;
+    for (struct tree_node *n = tree_first(&bin->messages); n != NULL; n = tree_next(n))
+        count += CONTAINER_OF(n, struct message, in_ids)->fields.job_size > 0;
+    SEGMENT_FOREACH (g, bin)
+        count += g->left.jobs;
+    return count;
+}
+
 void
 bins_check_state(struct sim *s, const struct state *state)
 {
@@ -81,7 +94,8 @@ bins_check_state(struct sim *s, const struct state *state)
         return;
     BIN_FOREACH (bin, state)
         if (bin->bin->cause == TRASH_DELETED && bin->number <= task->restore.last_bin &&
-            bin_source_hash(bin) == task->restore.source_hash && bin->counts.messages > 0)
+            bin_source_hash(bin) == task->restore.source_hash &&
+            bin->counts.messages > min_u64(count_jobs(bin), task->remaining[REMAINING_WAITING]))
             sim_violation(s, "restore-complete: a finished restore has left messages in %s",
                           bin->name);
 }
