@@ -24,7 +24,7 @@ function askNode(id, ...argv) {
     const socket = net.connect(cluster.info.nodes.find((n) => n.id === id).socket);
     let text = "";
     socket.on("data", (data) => {
-      text += data;
+      text = (text + data).replaceAll('{"progress":{}}\n', "");
       if (text.endsWith("\n")) socket.end();
     });
     socket.on("end", () => done(JSON.parse(text)));

@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { randomUUID } from "node:crypto";
-import { once } from "node:events";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
@@ -73,7 +72,8 @@ export class Topics {
   async ask(line, ...more) {
     const socket = connect(this.cluster.info.nodes[this.node].socket);
     socket.write(`${JSON.stringify({ argv: [...line.split(" "), ...more] })}\n`);
-    const [answer] = await once(createInterface({ input: socket }), "line");
+    let answer;
+    for await (answer of createInterface({ input: socket })) if (!answer.startsWith('{"progress":')) break;
     socket.destroy();
     return JSON.parse(answer).json;
   }
