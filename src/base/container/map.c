@@ -247,6 +247,13 @@ map_reserve(struct map *m, size_t count)
 }
 
 void
+map_prefetch(const struct map *m, uint64_t hash)
+{
+    if (m->buckets != NULL)
+        __builtin_prefetch(bucket_of(m, hash));
+}
+
+void
 map_unlink(struct map *m, struct map_node *node)
 {
     assert(m->count > 0);

@@ -57,6 +57,9 @@ void map_remove(struct map *m, struct map_node *node);
 /* Works like map_remove(), but never shrinks the map. */
 void map_unlink(struct map *m, struct map_node *node);
 
+/* Starts to load the bucket of a hash into the cache, for an insert or removal that follows soon. */
+void map_prefetch(const struct map *m, uint64_t hash);
+
 /* Returns a node with this hash for which cb returns true, or NULL. */
 struct map_node *map_find(const struct map *m, uint64_t hash, const void *key, map_match_cb *cb);
 /* Returns an arbitrary node, or NULL if the map is empty. Emptying a map with map_any()

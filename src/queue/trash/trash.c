@@ -13,6 +13,8 @@
 
 #include <assert.h>
 
+#define PREFETCH_MESSAGES 4
+
 enum trash_cause
 trash_cause_of(enum removal_reason reason)
 {
@@ -156,6 +158,18 @@ trash_bin_for_segment(struct state *s,
     return bin == NULL || backlog_find(bin, g->id) != NULL ? NULL : bin;
 }
 
+/* Moving a message mostly waits for the buckets of its id. Returns the next node. n may be NULL. */
+static const struct tree_node *
+prefetch_ids(const struct tree_node *n, const struct queue *q, const struct queue *bin)
+{
+    if (n == NULL)
+        return NULL;
+    uint64_t hash = CONTAINER_OF(n, struct message, in_ids)->in_by_id.hash;
+    map_prefetch(&q->by_id, hash);
+    map_prefetch(&bin->by_id, hash);
+    return tree_next(n);
+}
+
 /* The bin is new, because its source is deleted only once, so every id is free in it. */
 static void
 take_resident(struct state *s, struct queue *q, enum trash_cause cause, bool is_dead)
@@ -165,7 +179,11 @@ take_resident(struct state *s, struct queue *q, enum trash_cause cause, bool is_
     if (bin == NULL)
         return;
     map_reserve(&bin->by_id, ids->count);
+    const struct tree_node *ahead = tree_first(ids);
+    for (unsigned i = 0; i < PREFETCH_MESSAGES; i++)
+        ahead = prefetch_ids(ahead, q, bin);
     for (struct tree_node *n; (n = tree_first(ids)) != NULL;) {
+        ahead = prefetch_ids(ahead, q, bin);
         struct message *m = CONTAINER_OF(n, struct message, in_ids);
         struct message_position position = message_position(m);
         position.removal = REMOVED_DELETED;
