@@ -187,8 +187,7 @@ struct setting_info {
     bool has_auto;          /* True if SETTING_AUTO is valid. Use setting_effective() for it. */
     bool is_rate;           /* True if the value is an encoded rate (base/text/rate.h). */
     const char *words[SETTING_WORDS_MAX]; /* The names of enumerated values, indexed by value. */
-    /* The explanation in the console, in "queue explain" and in docs/reference/settings.md, in
-     * complete sentences. */
+    /* The explanation in the console and in "queue explain", in complete sentences. */
     const char *help;
     /* The complete rules for the man page, or NULL if `help` has them. deploy/generate-settings
      * describes the markup, and adds the range and the default. */
