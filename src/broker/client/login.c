@@ -166,7 +166,10 @@ open_subscriber(struct broker *b, struct client *c, struct request *r)
         struct consumer *saved = session_find_saved(b, c->lq, &login->session);
         session_continue(b, c, saved, identity_name(&login->identity),
                          login->has_capacity ? capacity : saved->session->capacity, login->replay);
-        r->reply.number = login->replay ? 1 + (uint64_t)saved->session->unacked_count : 0;
+        /* A client revokes whatever is not resent. Without a reason, that would only stop the
+         * handlers of durability-0 messages, which a new leader lacks. */
+        if (login->replay && saved->has_lost_message)
+            r->reply.number = 1 + (uint64_t)saved->session->unacked_count;
     } else {
         session_begin(b, c, identity_name(&login->identity), capacity);
     }

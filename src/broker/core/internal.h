@@ -211,6 +211,8 @@ struct consumer {
     /* True if the session was resumed under this leader. A resume gives the session a
      * new id, and the old id is then no longer accepted. */
     bool is_resumed_here;
+    /* True if this leader has taken a message from the session. The client may not know that. */
+    bool has_lost_message;
     /* True if the saved session cannot be resumed, so it ends as soon as possible. */
     bool expires_at_once;
     bool is_revoked; /* True if the session ends because its credential was revoked. */

@@ -111,7 +111,7 @@ requeue_overdue(struct broker *b, struct consumer *consumer, struct message *m, 
     consumer->timed_out_ms = now_ms;
     if (!is_working && consumer->client != NULL && (consumer->stalls == 0 || !follows_timeout))
         stall(b, consumer, serving);
-    consumer_message_leaves(consumer, m);
+    withdraw_from_consumer(consumer, m);
     if (m->is_unseen)
         return requeue_in_place(b, m);
     if (!is_working && isolation_applies_to(consumer))

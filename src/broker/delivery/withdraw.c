@@ -69,6 +69,13 @@ withdraw_damaged(struct broker *b, const struct queue *q)
     }
 }
 
+void
+withdraw_from_consumer(struct consumer *consumer, struct message *m)
+{
+    consumer->has_lost_message = true;
+    consumer_message_leaves(consumer, m);
+}
+
 struct client *
 withdraw_find_receiver(const struct message *m)
 {
@@ -89,7 +96,7 @@ withdraw_message(struct broker *b,
     struct uuid id = m->id;
     delay_message_leaves(lq, m);
     if (consumer != NULL)
-        consumer_message_leaves(consumer, m);
+        withdraw_from_consumer(consumer, m);
     uint64_t required_batch = remove_message(b, lq, m, removal);
     if (knows != NULL)
         withdraw_notify(b, knows, &id, removal == REMOVED_MOVED ? REVOKED_MOVED : REVOKED_DELETED,

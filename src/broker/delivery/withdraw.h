@@ -8,6 +8,7 @@
 
 struct broker;
 struct client;
+struct consumer;
 struct leader_queue;
 struct message;
 struct queue;
@@ -22,6 +23,9 @@ uint64_t withdraw_message(struct broker *b,
 /* Returns the connected client that has been sent the unacked message m, on its current
  * connection or before it resumed its session. Returns NULL if there is none. */
 struct client *withdraw_find_receiver(const struct message *m);
+
+/* Works like consumer_message_leaves() for a message that the consumer has not settled. */
+void withdraw_from_consumer(struct consumer *consumer, struct message *m);
 /* Sends a revocation, which informs the client that its unacked message is no longer in flight to
  * it. */
 void withdraw_notify(struct broker *b,

@@ -329,7 +329,7 @@ purge_one(struct broker *b, struct leader_queue *lq, struct message *m, enum rem
     struct uuid id = m->id;
     delay_message_leaves(lq, m);
     if (consumer != NULL)
-        consumer_message_leaves(consumer, m);
+        withdraw_from_consumer(consumer, m);
     message_purge(b->state, m, reason);
     if (c != NULL)
         withdraw_notify(b, c, &id, REVOKED_DELETED, is_durable ? batch_open_number(b) : BATCH_NONE);
