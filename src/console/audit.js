@@ -23,6 +23,7 @@ const OMITTED_DETAILS = [
   "previous",
   "ended",
   "others",
+  "by_text",
 ];
 
 const taskKind = ({ kind }) => TASK_KINDS[kind]?.toLowerCase() ?? kind;
@@ -56,7 +57,7 @@ const ACTION_TEXTS = {
   "cluster.step_down": ({ node }) => `asked node ${node} to hand over the leadership`,
   "cluster.step_time": () => "stepped cluster time forward",
   "cluster.format_version": (details) => `raised the format version to ${details.format_version}`,
-  "connection.close": ({ address }) => `closed the connection from ${address}`,
+  "connection.close": ({ address, node }) => `closed the connection from ${address} to node ${node}`,
   "consumer.end": ({ session }) => `ended the consumer ${session} of`,
   "dlq.purge": (details) => `deleted ${count(details.count, "dead letter")} from`,
   "dlq.redrive": (details) => `redrove ${count(details.count, "dead letter")} from`,
@@ -107,7 +108,8 @@ export const actor = ({ person, who, by }) => (person ? `${person} (${who})` : w
 
 export function describeAction(event) {
   const { action, details, name = "" } = event;
-  return `${ACTION_TEXTS[action]?.(details, event) ?? action} ${details.exchange ? splitName(name)[1] : name}`;
+  const text = `${ACTION_TEXTS[action]?.(details, event) ?? action} ${details.exchange ? splitName(name)[1] : name}`;
+  return details.by_text ? `${text}, selected by a text search` : text;
 }
 
 const source = ({ by, via, address }) => via && `${by} via ${via}${address ? ` from ${address}` : ""}`;
@@ -120,6 +122,7 @@ function shownValue(name, value, absent) {
 
 function describeDetails({ action, details, dropped_before: dropped }) {
   const { previous = {} } = details;
+  const omitted = action === "connection.close" ? ["address", "node"] : OMITTED_DETAILS;
   const absent = action.startsWith("key.") ? "auto" : "none";
   const label = (name) => (name.endsWith("_ms") ? name.replace(/_ms$/, "").replaceAll("_", " ") : name);
   const changes = Object.entries(previous).map(
@@ -127,7 +130,7 @@ function describeDetails({ action, details, dropped_before: dropped }) {
   );
   // The event of a changed key also repeats what has stayed the same.
   const others = Object.entries(action === "key.set" && details.previous ? {} : details)
-    .filter(([name, value]) => value !== "" && !OMITTED_DETAILS.includes(name) && !Object.hasOwn(previous, name))
+    .filter(([name, value]) => value !== "" && !omitted.includes(name) && !Object.hasOwn(previous, name))
     .map(([name, value]) => `${label(name)} ${shownValue(name, value)}`);
   const parts = [...changes, ...others];
   if (dropped) parts.push(`${count(dropped, "earlier event")} of this type discarded`);
