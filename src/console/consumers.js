@@ -18,7 +18,7 @@ export function confirmEndSession(queue, consumer) {
   }
   const forced = {
     title,
-    text: `Warning: ${queue} cannot keep all in-flight messages of this consumer, and deletes some if you end it. To keep them, first raise max-length, max-length-bytes or message-ttl-ms.`,
+    text: `Warning: ${queue} cannot keep all in-flight messages of this consumer, and removes some if you end it. To keep them, first raise max-length, max-length-bytes or message-ttl-ms.`,
     verb: "End it and lose messages",
     work: () => end({ force: true }),
   };
