@@ -30,7 +30,9 @@ let drawDuration = 0;
 let updateTimer = null;
 let toastTimer;
 let toastText = "";
-let toastUndo;
+let toastAnnouncement = "";
+let offerTimer;
+let offer = null; // the text and the undo function of the latest action that can still be undone
 
 /** Returns the cluster time of the data on the screen. */
 export const shownAt = () => (screen?.load ? screen.loadedAt : connection.overview?.at_ms);
@@ -194,18 +196,43 @@ function ignoreRepetition(event) {
 }
 for (const type of ["mousedown", "click", "keydown"]) addEventListener(type, ignoreRepetition, { capture: true });
 
-/** Shows a toast. If there is a function `undo`, the toast has a button that calls it, and stays longer. */
+function drawToast() {
+  // The offer's text stays next to its button, so that the button does not seem to undo a later action.
+  const shown = [toastText, toastAnnouncement, offer?.text].filter(Boolean).join(" ");
+  fill("toast", shown, offer ? h("button", { type: "button", onclick: acceptOffer }, "Undo") : []);
+}
+
+function withdrawOffer() {
+  clearTimeout(offerTimer);
+  offer = null;
+  drawToast();
+}
+
+function acceptOffer() {
+  const { undo } = offer;
+  withdrawOffer();
+  undo();
+}
+
+/**
+ * Shows a toast. If there is a function `undo`, the toast has a button that calls it, and stays longer. Only another
+ * toast with such a function replaces it early.
+ */
 export function showToast(text, { announcement = "", undo } = {}) {
-  toastText = text ?? "";
-  toastUndo = undo;
-  const shown = `${toastText} ${announcement}`.trim();
-  fill("toast", shown, undo ? h("button", { type: "button", onclick: undo }, "Undo") : []);
+  if (undo) {
+    offer = { text, undo };
+    clearTimeout(offerTimer);
+    offerTimer = setTimeout(withdrawOffer, UNDO_DURATION);
+  }
+  toastText = undo ? "" : text;
+  toastAnnouncement = announcement;
+  drawToast();
   clearTimeout(toastTimer);
-  if (shown) toastTimer = setTimeout(() => showToast(""), undo ? UNDO_DURATION : TOAST_DURATION);
+  if (toastText || announcement) toastTimer = setTimeout(() => showToast(""), TOAST_DURATION);
 }
 
 /** Shows a background event after the current toast, which may be the only report of an action's result. */
-export const announce = (text) => showToast(toastText, { announcement: text, undo: toastUndo });
+export const announce = (text) => showToast(toastText, { announcement: text });
 
 /**
  * Wraps a function that sends a command in an event handler. The handler ignores further clicks while the command is in

@@ -78,10 +78,18 @@ it("gives a queue that a client has declared again its bindings, and points to w
   await tab.click("Delete this queue");
   await tab.answer(/^Delete it with 1/);
   await tab.sees("Deleted");
+  // A lost leader clears the toast, and the next leader gets a toast of its own.
+  await tab.page.evaluate(async () => {
+    const { showToast } = await import(new URL("screen.js", document.querySelector("script[type=module]").src));
+    showToast("");
+    showToast("Node 1 is now the leader.");
+  });
+  await tab.sees(/Node 1 is now the leader\. ?Deleted \S*busy\. ?Undo/);
   await publish(channel, "", "busy", "meanwhile", PERSISTENT);
   await channel.assertQueue("busy");
   await tab.click("Undo");
   await tab.sees(/Restored 1 message\..* unroutable messages/);
+  assert.equal(await tab.button("Undo").count(), 0);
   await publish(channel, "sales", "open.eu", "after", PERSISTENT);
   assert.equal((await channel.checkQueue("busy")).messageCount, 2);
   ctl("trash", "delete", "--all", "--yes");
@@ -188,4 +196,19 @@ it("undoes a purge, and deletes a bin for good", async () => {
   await tab.answer("Delete 2");
   await until(() => ctl("trash", "list", "jobs").bins.length === 0);
   await tab.visit("audit", /erased 2 messages from the trash of jobs .* started a restore in jobs/);
+});
+
+it("describes a purge by text and a closed connection in the audit log", async () => {
+  await new Queue(cluster, "queue", "notes").publish(1, () => ({ body: "draft" }));
+  ctl("msg", "purge", "notes", "--filter", "match=draft", "--yes");
+  const { amqp } = cluster.info.nodes[0];
+  const { id, secret } = cluster.info.access_key;
+  const client = await connect(amqp, { vhost: "shop" });
+  const name = `127.0.0.1:${client.connection.stream.localPort}`;
+  const headers = { authorization: `Basic ${btoa(`${id}:${secret}`)}` };
+  const reply = await tab.page.request.delete(new URL(`/api/connections/${name}`, tab.page.url()).href, { headers });
+  assert.equal(reply.status(), 204);
+  await tab.visit("audit", `closed the connection from ${name} to node 1`);
+  await tab.sees("deleted 1 message from notes, selected by a text search");
+  assert.doesNotMatch(await tab.text(), /by_text/);
 });
