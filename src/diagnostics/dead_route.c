@@ -50,7 +50,7 @@ put_route(struct bytes *out, const struct queue *q, struct dead_route route)
         put_exchange(out, q);
     else
         bytes_put_text(out, route.form == DEAD_STAYS ? "stays in this queue as a dead letter"
-                                                     : "is deleted");
+                                                     : "is removed");
 }
 
 /* Appends the start of a sentence about the delivery limit. Returns false if there is no limit. */

@@ -903,7 +903,7 @@ test("a dead-letter-queue takes effect in a declared queue, and queue show says 
   const onFailure = (name) => ctl("queue", "show", name).on_failure;
   await ch.assertQueue("work");
   await ch.assertQueue("failed");
-  assert.equal(onFailure("work"), "There is no delivery limit. After a rejection, a message is deleted.");
+  assert.equal(onFailure("work"), "There is no delivery limit. After a rejection, a message is removed.");
   ok("queue", "set", "work", "dead-letter-queue=failed", "max-deliveries=2");
   await ch.assertQueue("work");
   assert.deepEqual(exported().queues.work.settings, { "max-deliveries": 2, "dead-letter-queue": "failed" });
@@ -919,7 +919,7 @@ test("a dead-letter-queue takes effect in a declared queue, and queue show says 
   ok("queue", "set", "work", "on-reject=discard");
   assert.equal(
     onFailure("work"),
-    "After 2 deliveries, a message goes to the queue failed. After a rejection, it is deleted.",
+    "After 2 deliveries, a message goes to the queue failed. After a rejection, it is removed.",
   );
 
   const { both } = declared("both", { arguments: { "x-dead-letter-exchange": "x" } });
