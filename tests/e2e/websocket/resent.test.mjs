@@ -12,7 +12,7 @@ test("a resume reports a revoked message, but not one of durability 0 that was l
   for (const durability of [0, 2, 2]) ids.push(succeeds(await publisher.ask({ body: "work", durability })).id);
   await publisher.drop();
   let consumer = await cluster.subscriber(3, { extended: true });
-  for (const _ of ids) await consumer.message();
+  for (const id of ids) assert.equal((await consumer.message()).id, id);
   const resumeAfter = async (change) => {
     await consumer.drop();
     await change();
