@@ -1,9 +1,12 @@
 // The client for the admin API of the node that served this page (see holdfast-admin(7)). This module also checks the
 // permissions of the signed-in access key.
 import { selectedKey, storedKey } from "./credentials.js";
-import { SECOND, sentence, splitHost, splitName } from "./format.js";
+import { MINUTE, SECOND, sentence, splitHost, splitName } from "./format.js";
 
 const REQUEST_TIMEOUT = 15 * SECOND; // longer than a node waits for a reply from the leader
+/** A filter makes the leader read the whole backlog. The node replies with an error if that makes no progress. */
+const FILTER_TIMEOUT = 30 * MINUTE;
+const EXIT_NO_LEADER = 3;
 const EXIT_REFUSED = 7;
 
 export class ApiError extends Error {
@@ -22,6 +25,11 @@ export class ApiError extends Error {
   /** True if the node, or the proxy in front of it, cannot serve anybody now. The request can succeed later. */
   get isUnavailable() {
     return this.status >= 500;
+  }
+
+  /** True if the node or its leader has not answered, so that another attempt can succeed. */
+  get isOutage() {
+    return this.isUnavailable || (this.status === 0 && (this.exit ?? EXIT_NO_LEADER) === EXIT_NO_LEADER);
   }
 
   /** True if the server rejected the command, which then had no effect. After other errors it may have run. */
@@ -125,7 +133,10 @@ async function request(path, options, key = storedKey()) {
   );
 }
 
-async function post(path, fields, read, signal = AbortSignal.timeout(REQUEST_TIMEOUT), key = storedKey()) {
+const timeLimit = (fields) =>
+  AbortSignal.timeout(fields.filter && (fields["dry-run"] || fields["as-of"]) ? FILTER_TIMEOUT : REQUEST_TIMEOUT);
+
+async function post(path, fields, read, signal = timeLimit(fields), key = storedKey()) {
   try {
     const headers = { "Content-Type": "application/json" };
     return await read(await request(path, { method: "POST", headers, body: JSON.stringify(fields), signal }, key));

@@ -59,6 +59,9 @@ export async function saveQueue(name) {
   return { queue, others, isPaused: paused, pausedTopics, users };
 }
 
+/** The saved queues that this page has begun to create again. */
+const recreated = new WeakSet();
+
 /** @type {(item: Item) => Promise<void>} */
 async function define(item) {
   const { results } = await runArguments("definitions", "batch", JSON.stringify({ items: [item] }));
@@ -75,17 +78,22 @@ export const queueExists = (name, vhost) =>
 /**
  * Creates the queue again with its bindings, and makes it the dead-letter queue of its users. A queue that a client has
  * declared meanwhile keeps its settings. Returns the errors of the other parts, because the messages can return without these.
+ * Throws if the cluster does not answer, and can then be repeated.
  *
  * @param {SavedQueue} saved
  * @returns {Promise<string[]>}
  */
-export async function recreateQueue({ queue, others, isPaused, pausedTopics, users }) {
+export async function recreateQueue(saved) {
+  const { queue, others, isPaused, pausedTopics, users } = saved;
   const { name } = queue;
   /** @type {string[]} */
   const errors = [];
-  const collect = (/** @type {Error} */ error) => errors.push(error.message);
-  if (await queueExists(name)) errors.push("It was declared again, so check its settings.");
-  else await define(queue);
+  /** @type {(error: ApiError) => unknown} */
+  const collect = (error) => (error.isOutage ? Promise.reject(error) : errors.push(error.message));
+  if (!(await queueExists(name))) {
+    recreated.add(saved);
+    await define(queue);
+  } else if (!recreated.has(saved)) errors.push("It was declared again, so check its settings.");
   if (isPaused) await runCommand("queue/pause", { name });
   for (const item of others) await define(item).catch(collect);
   for (const topic of pausedTopics) await runCommand("subscription/pause", { name, topic }).catch(collect);

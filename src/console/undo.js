@@ -37,14 +37,16 @@ async function waitForEnd(task) {
 
 /**
  * Restores the bins to their sources, and returns the text of the toast. A queue runs only one restore at a time.
+ * Removes each bin from the array when its restore has ended.
  *
  * @param {string[]} bins
  * @returns {Promise<string>}
  */
 async function restoreBins(bins) {
   let [restored, remaining] = [0, 0];
-  for (const bin of bins) {
-    const task = await waitForEnd(await runWithExpiryCheck("trash/restore", { bin }));
+  while (bins.length > 0) {
+    const task = await waitForEnd(await runWithExpiryCheck("trash/restore", { bin: bins[0] }));
+    bins.shift();
     restored += task.moved;
     remaining += task.remaining ?? 0;
     if (task.state !== "finished")
@@ -84,20 +86,23 @@ const hasUnroutable = async () =>
 export function undoOf(queue, { bins = [], purged }, saved) {
   const mayRestore = bins.every((bin) => may(bin, "manage") && may(queue, "publish"));
   if (!mayRestore || (saved ? !may(queue, "admin") : bins.length === 0)) return undefined;
-  return async () => {
+  const left = [...bins];
+  return async function undo() {
     const isStillThere = watchFront();
     showToast(`Restoring ${queue}. Keep this tab open until that has finished.`);
     const notes = [];
     try {
-      if (purged) await requireOnlyPurge(bins, purged);
+      if (purged) await requireOnlyPurge(left, purged);
       const errors = saved ? await recreateQueue(saved) : [];
       if (errors.length > 0) notes.push(`Some bindings or settings of ${queue} may be missing.`, errors[0]);
       if (isStillThere()) location.assign(route("queue", queue));
-      notes.unshift(bins.length > 0 ? await restoreBins(bins) : `Restored ${queue}.`);
+      notes.unshift(left.length > 0 ? await restoreBins(left) : `Restored ${queue}.`);
       if (saved && (await hasUnroutable()))
         notes.push("The Trash page has unroutable messages, which may have been sent to it meanwhile.");
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
+      // Only this page has the definitions of a deleted queue.
+      if (error.isOutage) return showToast(`${error.message} ${queue} is not yet restored.`, { undo });
       notes.unshift(error.message, "The Trash page has the messages that were not restored.");
     }
     showToast(notes.join(" "));

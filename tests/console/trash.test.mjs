@@ -95,6 +95,30 @@ it("gives a queue that a client has declared again its bindings, and points to w
   ctl("trash", "delete", "--all", "--yes");
 });
 
+it("offers Undo again if the node does not answer one of its steps", async () => {
+  await channel.assertQueue("flaky", { maxLength: 50 });
+  await channel.bindQueue("flaky", "sales", "flaky.*");
+  await publish(channel, "sales", "flaky.eu", "kept", PERSISTENT);
+  const defined = definitions();
+  await tab.visit("queue/shop~flaky", "Waiting 1");
+  await tab.click("Delete this queue");
+  await tab.answer(/^Delete it with 1/);
+  // The requests that create the queue, bind it and restore its bin each fail once.
+  const failing = [/"definitions"/, /flaky\.\*/, /"bin":/];
+  await tab.page.route("**/v1/**", (route) =>
+    failing[0]?.test(route.request().postData() ?? "") ? (failing.shift(), route.abort()) : route.continue(),
+  );
+  for (let left = failing.length - 1; left >= 0; left--) {
+    await tab.click("Undo");
+    await until(() => failing.length === left);
+    await tab.sees(/The node did not respond\. \S*flaky is not yet restored\. ?Undo/);
+  }
+  await tab.click("Undo");
+  await tab.sees("Restored 1 message.");
+  await tab.page.unroute("**/v1/**");
+  assert.deepEqual(definitions(), defined);
+});
+
 it("reconnects a dead-letter queue, and leaves another purge of the same minute in the trash", async () => {
   const queue = new Queue(cluster, "queue", "failed");
   ctl("queue", "create", "work", "dead-letter-queue=failed");
