@@ -1,4 +1,5 @@
-# Runs the random searches with new seeds. tests/README.md states when they pass. The log has their reports.
+# Runs the unit tests under all sanitizers, the upgrade drill, and the random searches with new seeds. tests/README.md
+# states when a search passes. The log has their reports.
 name: Nightly
 
 on:
