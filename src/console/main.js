@@ -18,7 +18,7 @@ import { queueScreen } from "./queue.js";
 import { queuesScreen } from "./queues.js";
 import { scheduleScreen, schedulesScreen } from "./schedules.js";
 import { tasksScreen } from "./tasks.js";
-import { refresh, scheduleUpdate, showToast, showScreen, shownAt } from "./screen.js";
+import { extendToast, refresh, scheduleUpdate, showToast, showScreen, shownAt } from "./screen.js";
 import { startSearch } from "./search.js";
 import { askProxy, endProxySession, showAccount, signInScreen, signOut } from "./sign-in.js";
 import { subscriptionsScreen, topicScreen, topicsScreen } from "./topics.js";
@@ -110,8 +110,8 @@ connection.onchange = (before) => {
   }
   if (connection.state === "refused") return signOut("The key was revoked or its secret was rotated.");
   if (!isLive() && before === "live") showToast("");
-  if (isLive() && before === "lost") showToast("Reconnected.");
-  if (isLive() && before === "no-leader") showToast(`Node ${connection.overview.leader} is now the leader.`);
+  if (isLive() && before === "lost") extendToast("Reconnected.");
+  if (isLive() && before === "no-leader") extendToast(`Node ${connection.overview.leader} is now the leader.`);
   if (isLive()) announceProblems(connection.overview);
   drawFrame();
   if (isLive() && before === "live") scheduleUpdate();

@@ -218,11 +218,11 @@ function acceptOffer() {
  * Shows a toast. If there is a function `undo`, the toast has a button that calls it, and stays longer. Only another
  * toast with such a function replaces it early.
  */
-export function showToast(text, { announcement = "", undo } = {}) {
+export function showToast(text, { announcement = "", undo, undoDuration = UNDO_DURATION } = {}) {
   if (undo) {
     offer = { text, undo };
     clearTimeout(offerTimer);
-    offerTimer = setTimeout(withdrawOffer, UNDO_DURATION);
+    offerTimer = setTimeout(withdrawOffer, undoDuration);
   }
   toastText = undo ? "" : text;
   toastAnnouncement = announcement;
@@ -230,6 +230,9 @@ export function showToast(text, { announcement = "", undo } = {}) {
   clearTimeout(toastTimer);
   if (toastText || announcement) toastTimer = setTimeout(() => showToast(""), TOAST_DURATION);
 }
+
+/** Adds a sentence to the current toast, which may be the result of an action. */
+export const extendToast = (text) => showToast(`${toastText} ${text}`.trim());
 
 /** Shows a background event after the current toast, which may be the only report of an action's result. */
 export const announce = (text) => showToast(toastText, { announcement: text });

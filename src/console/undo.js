@@ -1,12 +1,13 @@
 // Says in a question what the trash will keep, and undoes a purge or deletion from the toast that reports it.
 import { ApiError, may, runCommand } from "./api.js";
-import { recreateQueue } from "./definitions.js";
-import { SECOND, count, route, sentence } from "./format.js";
+import { queueExists, recreateQueue } from "./definitions.js";
+import { HOUR, SECOND, count, route, sentence } from "./format.js";
 import { withCommands } from "./parts.js";
 import { showToast, watchFront } from "./screen.js";
 import { runWithExpiryCheck } from "./transfer.js";
 
 const POLL_INTERVAL = SECOND / 2;
+const RETRY_DURATION = 24 * HOUR; // An Undo that has failed must outlast the outage.
 
 export const DEAD_LETTERS_RETURN = "Dead letters return as waiting messages.";
 
@@ -68,6 +69,13 @@ async function requireOnlyPurge(bins, purged) {
   if (held > purged) throw new ApiError(409, "Undo would also restore the messages of another purge.");
 }
 
+/** @type {(bin: string) => Promise<boolean>} */
+const binExists = (bin) =>
+  runCommand("trash/restore", { bin, "dry-run": true }).then(
+    () => true,
+    (error) => (error.status === 404 ? false : Promise.reject(error)),
+  );
+
 /** @type {() => Promise<boolean>} */
 const hasUnroutable = async () =>
   (await runCommand("trash/list", {})).bins.some((/** @type {{ source: string }} */ bin) =>
@@ -87,11 +95,14 @@ export function undoOf(queue, { bins = [], purged }, saved) {
   const mayRestore = bins.every((bin) => may(bin, "manage") && may(queue, "publish"));
   if (!mayRestore || (saved ? !may(queue, "admin") : bins.length === 0)) return undefined;
   const left = [...bins];
+  let isRetry = false;
   return async function undo() {
     const isStillThere = watchFront();
     showToast(`Restoring ${queue}. Keep this tab open until that has finished.`);
     const notes = [];
     try {
+      // A restore may have run although its reply was lost.
+      if (isRetry && left.length > 0 && (await queueExists(queue)) && !(await binExists(left[0]))) left.shift();
       if (purged) await requireOnlyPurge(left, purged);
       const errors = saved ? await recreateQueue(saved) : [];
       if (errors.length > 0) notes.push(`Some bindings or settings of ${queue} may be missing.`, errors[0]);
@@ -101,8 +112,10 @@ export function undoOf(queue, { bins = [], purged }, saved) {
         notes.push("The Trash page has unroutable messages, which may have been sent to it meanwhile.");
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
+      isRetry = true;
       // Only this page has the definitions of a deleted queue.
-      if (error.isOutage) return showToast(`${error.message} ${queue} is not yet restored.`, { undo });
+      if (error.isOutage)
+        return showToast(`${error.message} ${queue} is not yet restored.`, { undo, undoDuration: RETRY_DURATION });
       notes.unshift(error.message, "The Trash page has the messages that were not restored.");
     }
     showToast(notes.join(" "));

@@ -119,6 +119,28 @@ it("offers Undo again if the node does not answer one of its steps", async () =>
   assert.deepEqual(definitions(), defined);
 });
 
+it("finishes an Undo whose restore has run without a reply, also after minutes", async () => {
+  const queue = new Queue(cluster, "queue", "silent");
+  await queue.publish(2);
+  await tab.visit("queue/silent", "Waiting 2");
+  await tab.click("Delete this queue");
+  await tab.answer(/^Delete it with 2/);
+  await tab.sees("Deleted silent.");
+  await tab.page.route("**/v1/trash/restore", (route) => route.fetch().then(() => route.abort()), { times: 1 });
+  // Timers of up to five minutes now end at once, if they are longer than a request may take.
+  await tab.page.evaluate(() => {
+    const real = (globalThis.realTimeout = setTimeout);
+    globalThis.setTimeout = (work, ms, ...rest) => real(work, ms > 30000 && ms <= 300000 ? 0 : ms, ...rest);
+  });
+  await tab.click("Undo");
+  await tab.sees(/silent is not yet restored\. ?Undo/);
+  await tab.page.evaluate(() => void (globalThis.setTimeout = globalThis.realTimeout));
+  await until(() => ctl("trash", "list", "silent").bins.length === 0);
+  await tab.click("Undo");
+  await tab.sees("Restored silent.");
+  assert.equal(queue.show().messages, 2);
+});
+
 it("reconnects a dead-letter queue, and leaves another purge of the same minute in the trash", async () => {
   const queue = new Queue(cluster, "queue", "failed");
   ctl("queue", "create", "work", "dead-letter-queue=failed");
