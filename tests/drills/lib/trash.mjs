@@ -9,6 +9,9 @@ import { Cluster, program, sleep, until } from "../../e2e/lib/harness.mjs";
 
 const DISK_MIB = 512;
 const BODY_BYTES = 32768;
+// The leader subtracts all growth from a node's last report of free space. On such small disks, a faster flood can use up
+// that estimate for a moment, also while the trash is empty.
+const MIB_MS = 50;
 const LOAD_MS_MAX = 180000; // A blocked publisher waits for ever.
 const PAUSE_MS_MAX = 1000;
 const SETTINGS = { "drain-secs": 0, "election-timeout-ms": 1000 };
@@ -77,7 +80,9 @@ async function measureDisks(cluster) {
   let count = 0;
   while ((await publisher.ask(message)).status === "Success.") count++;
   await publisher.drop();
-  await ctl(cluster, "msg", "purge", "demo", "--filter", "match=x", "--yes");
+  // The queue would report its rejection for another minute.
+  await ctl(cluster, "queue", "delete", "demo", "--yes");
+  await ctl(cluster, "trash", "delete", "--all", "--yes");
   await until(async () => (await ctl(cluster, "problems"))[0].problems.length === 0, 120000);
   return Math.floor((count * BODY_BYTES) / 2 ** 20);
 }
@@ -87,7 +92,7 @@ async function disk(channel, _, capacityMiB) {
   await channel.assertQueue("filling");
   for (let round = 0; round < 2; round++) {
     for (let mib = 0; mib < 0.85 * capacityMiB; mib++)
-      await publishMany(channel, "filling", 2 ** 20 / BODY_BYTES, BODY_BYTES);
+      await Promise.all([publishMany(channel, "filling", 2 ** 20 / BODY_BYTES, BODY_BYTES), sleep(MIB_MS)]);
     await channel.purgeQueue("filling");
   }
   return `two backlogs on disks that accept ${capacityMiB} MiB`;
