@@ -217,6 +217,9 @@ function acceptOffer() {
 /**
  * Shows a toast. If there is a function `undo`, the toast has a button that calls it, and stays longer. Only another
  * toast with such a function replaces it early.
+ *
+ * @param {string} text
+ * @param {{ announcement?: string, undo?: () => unknown, undoDuration?: number }} [options]
  */
 export function showToast(text, { announcement = "", undo, undoDuration = UNDO_DURATION } = {}) {
   if (undo) {

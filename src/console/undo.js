@@ -102,7 +102,10 @@ export function undoOf(queue, { bins = [], purged }, saved) {
     const notes = [];
     try {
       // A restore may have run although its reply was lost.
-      if (isRetry && left.length > 0 && (await queueExists(queue)) && !(await binExists(left[0]))) left.shift();
+      if (isRetry && left.length > 0 && (await queueExists(queue)) && !(await binExists(left[0]))) {
+        left.shift();
+        notes.push("Check its messages: either the earlier attempt has restored them, or their bin was deleted.");
+      }
       if (purged) await requireOnlyPurge(left, purged);
       const errors = saved ? await recreateQueue(saved) : [];
       if (errors.length > 0) notes.push(`Some bindings or settings of ${queue} may be missing.`, errors[0]);

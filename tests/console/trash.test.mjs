@@ -137,7 +137,7 @@ it("finishes an Undo whose restore has run without a reply, also after minutes",
   await tab.page.evaluate(() => void (globalThis.setTimeout = globalThis.realTimeout));
   await until(() => ctl("trash", "list", "silent").bins.length === 0);
   await tab.click("Undo");
-  await tab.sees("Restored silent.");
+  await tab.sees("Restored silent. Check its messages");
   assert.equal(queue.show().messages, 2);
 });
 
