@@ -491,7 +491,16 @@ describe("three nodes", () => {
     assert.deepEqual([events.map(({ node }) => node), earlier], [[follower], []]);
     // No poll sees this outage, as if the command's machine had lost power too.
     await first.stop();
-    for (const verb of ["stop", "start"]) await Promise.all(["1", "2", "3"].map((id) => cluster.command(verb, id)));
+    const countStarts = () =>
+      printed("--json", "--socket", cluster.info.nodes[0].socket, "notifications", "--count", "1000").split(
+        '"reason":"start"',
+      ).length;
+    const before = countStarts();
+    // If the first leader is replaced before it serves, its successor records only a failover.
+    for (let tries = 0; tries < 2 && (await until(countStarts)) === before; tries++) {
+      for (const verb of ["stop", "start"]) await Promise.all(["1", "2", "3"].map((id) => cluster.command(verb, id)));
+      await cluster.waitLeader();
+    }
     await first.restart();
     await hook.take(/Cluster: was down.*, and is back/);
     assert.deepEqual(crashing(), []);
