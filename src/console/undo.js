@@ -96,6 +96,7 @@ export function undoOf(queue, { bins = [], purged }, saved) {
   if (!mayRestore || (saved ? !may(queue, "admin") : bins.length === 0)) return undefined;
   const left = [...bins];
   let isRetry = false;
+  let hasMissedBin = false;
   return async function undo() {
     const isStillThere = watchFront();
     showToast(`Restoring ${queue}. Keep this tab open until that has finished.`);
@@ -104,8 +105,10 @@ export function undoOf(queue, { bins = [], purged }, saved) {
       // A restore may have run although its reply was lost.
       if (isRetry && left.length > 0 && (await queueExists(queue)) && !(await binExists(left[0]))) {
         left.shift();
-        notes.push("Check its messages: either the earlier attempt has restored them, or their bin was deleted.");
+        hasMissedBin = true;
       }
+      if (hasMissedBin)
+        notes.push("Check its messages: either the earlier attempt has restored them, or their bin was deleted.");
       if (purged) await requireOnlyPurge(left, purged);
       const errors = saved ? await recreateQueue(saved) : [];
       if (errors.length > 0) notes.push(`Some bindings or settings of ${queue} may be missing.`, errors[0]);

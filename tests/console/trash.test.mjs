@@ -136,6 +136,17 @@ it("finishes an Undo whose restore has run without a reply, also after minutes",
   await tab.sees(/silent is not yet restored\. ?Undo/);
   await tab.page.evaluate(() => void (globalThis.setTimeout = globalThis.realTimeout));
   await until(() => ctl("trash", "list", "silent").bins.length === 0);
+  // The second attempt finds the bin missing, and then fails at its last request, which lists all bins.
+  let hasFailed = false;
+  await tab.page.route("**/v1/trash/list", (route) => {
+    if (hasFailed || route.request().postData() !== "{}") return route.continue();
+    hasFailed = true;
+    return route.abort();
+  });
+  await tab.click("Undo");
+  await until(() => hasFailed);
+  await tab.sees(/silent is not yet restored\. ?Undo/);
+  await tab.page.unroute("**/v1/trash/list");
   await tab.click("Undo");
   await tab.sees("Restored silent. Check its messages");
   assert.equal(queue.show().messages, 2);
