@@ -102,6 +102,8 @@ export function undoOf(queue, { bins = [], purged }, saved) {
     showToast(`Restoring ${queue}. Keep this tab open until that has finished.`);
     const notes = [];
     try {
+      const errors = saved ? await recreateQueue(saved) : [];
+      if (errors.length > 0) notes.push(`Some bindings or settings of ${queue} may be missing.`, errors[0]);
       // A restore may have run although its reply was lost.
       if (isRetry && left.length > 0 && (await queueExists(queue)) && !(await binExists(left[0]))) {
         left.shift();
@@ -110,8 +112,6 @@ export function undoOf(queue, { bins = [], purged }, saved) {
       if (hasMissedBin)
         notes.push("Check its messages: either the earlier attempt has restored them, or their bin was deleted.");
       if (purged) await requireOnlyPurge(left, purged);
-      const errors = saved ? await recreateQueue(saved) : [];
-      if (errors.length > 0) notes.push(`Some bindings or settings of ${queue} may be missing.`, errors[0]);
       if (isStillThere()) location.assign(route("queue", queue));
       notes.unshift(left.length > 0 ? await restoreBins(left) : `Restored ${queue}.`);
       if (saved && (await hasUnroutable()))

@@ -152,6 +152,22 @@ it("finishes an Undo whose restore has run without a reply, also after minutes",
   assert.equal(queue.show().messages, 2);
 });
 
+it("creates the queue and warns if its bin is deleted between two attempts of Undo", async () => {
+  const queue = new Queue(cluster, "queue", "emptied");
+  await queue.publish(2);
+  await tab.visit("queue/emptied", "Waiting 2");
+  await tab.click("Delete this queue");
+  await tab.answer(/^Delete it with 2/);
+  await tab.sees("Deleted emptied.");
+  await tab.page.route("**/v1/control", (route) => route.abort(), { times: 1 });
+  await tab.click("Undo");
+  await tab.sees(/emptied is not yet restored\. ?Undo/);
+  ctl("trash", "delete", "emptied", "--all", "--yes");
+  await tab.click("Undo");
+  await tab.sees("Restored emptied. Check its messages");
+  assert.equal(queue.show().messages, 0);
+});
+
 it("reconnects a dead-letter queue, and leaves another purge of the same minute in the trash", async () => {
   const queue = new Queue(cluster, "queue", "failed");
   ctl("queue", "create", "work", "dead-letter-queue=failed");
