@@ -26,7 +26,7 @@
 #include "base/bytes.h"
 
 #define FORMAT_VERSION_FIRST   1 /* The version of an empty state. */
-#define FORMAT_VERSION_CURRENT 2 /* The highest version that this program supports. */
+#define FORMAT_VERSION_CURRENT 3 /* The highest version that this program supports. */
 
 /* Returns true if `version` has the additions of `since`. A buffer or reader without a version
  * (0) has none, so an encoding without a header keeps its bytes while the additions are unused. */

@@ -54,9 +54,9 @@ test("every node shows the members and the format version", () => {
     );
     assert.equal(out.members.filter((m) => m.role === "leader").length, 1);
     assert.equal(at(id, "cluster", "status").out.member, "voter");
-    assert.equal(at(id, "cluster", "format-version").out.format_version, 2);
+    assert.equal(at(id, "cluster", "format-version").out.format_version, 3);
   }
-  assert.equal(at(2, "cluster", "format-version", "2").code, 0, "setting the current version does nothing");
+  assert.equal(at(2, "cluster", "format-version", "3").code, 0, "setting the current version does nothing");
   assert.equal(at(2, "cluster", "format-version", "99").code, 7, "no member supports that version");
 });
 
