@@ -90,7 +90,8 @@ struct trash {
     uint64_t segments;     /* The bins' part of state.backlog_segments. */
     uint64_t file_bytes;   /* The bins' part of state.backlog_bytes. */
     struct tenant *tenant; /* The tenant of all bins. */
-    bool is_changed;       /* Set with bin.is_changed. Not replicated. */
+    struct trash_status status;
+    bool is_changed; /* Set with bin.is_changed. Not replicated. */
 };
 
 enum queue_change { QUEUE_ADDED, QUEUE_CONFIGURED, QUEUE_REMOVED };

@@ -74,7 +74,8 @@ task_restore_bin(const struct state *s, const struct task_restore *restore, uint
 {
     for (const struct queue *bin = trash_bin_from(s, number);
          bin != NULL && bin->number <= restore->last_bin; bin = trash_bin_after(bin))
-        if (bin_source_hash(bin) == restore->source_hash)
+        if (bin_source_hash(bin) == restore->source_hash &&
+            (restore->orderer == 0 || restore->orderer == bin->bin->orderer))
             return bin;
     return NULL;
 }
@@ -384,6 +385,7 @@ code_task(struct record_codec c, struct queue_task *task)
         CODE_QUEUE_NUMBER(c, task->restore.bin);
         CODE_QUEUE_NUMBER(c, task->restore.last_bin);
         CODE_U64(c, task->restore.source_hash);
+        CODE_SINCE(c, TRASH_STATUS_SINCE, CODE_U32, task->restore.orderer);
     }
     if (!task_has_cursor(task->kind))
         code_selection(c, task);

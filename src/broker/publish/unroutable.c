@@ -46,7 +46,7 @@ unroutable_keep(struct broker *b, struct slice target, struct publish_fields *pu
         return;
     const uint64_t now_ms = batch_begin(b, true);
     if (trash_exchange_bin(b->state, exchange, now_ms) == NULL &&
-        b->state->trash.bins.count < TRASH_BINS_MAX)
+        b->state->trash.bins.count < trash_bins_max(b->state))
         batch_apply(b, NULL, true,
                     &(struct record){.type = RECORD_BIN_CREATE, .exchange = exchange});
     struct queue *bin = trash_exchange_bin(b->state, exchange, now_ms);

@@ -24,6 +24,7 @@
 #include "queue/tenant/access.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
+#include "queue/trash/trash.h"
 
 #include <assert.h>
 #include <string.h>
@@ -350,6 +351,9 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
         return ST_OK;
     case RECORD_BIN_CREATE:
         code_rest(c, &record->exchange);
+        return ST_OK;
+    case RECORD_TRASH_STATUS:
+        CODE_WITH(c, trash_status_put, trash_status_get, &record->trash_status);
         return ST_OK;
     case RECORD_EPOCH:
         CODE_U64(c, record->leader);

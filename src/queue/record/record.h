@@ -52,6 +52,7 @@ struct record {
         struct slice exchange;   /* For BIN_CREATE, the stored name. */
         struct queue_fence fence;
         struct backup_status backup;
+        struct trash_status trash_status;
         struct record_access access;
         struct record_policy policy;
         struct record_event event;

@@ -314,6 +314,8 @@ fields_are_valid(const struct record *record)
     case RECORD_QUEUE_DELETE:
         return record->trash_cause == TRASH_FINAL || record->trash_cause == TRASH_DELETED ||
                record->trash_cause == TRASH_ENDED;
+    case RECORD_TRASH_STATUS:
+        return is_time(record->trash_status.reported_ms);
     case RECORD_BIN_CREATE:
         return record_is_bin_source(record->exchange);
     case RECORD_DELETE:

@@ -160,6 +160,7 @@ digest_frame(const struct state *s)
     h = digest_mix(h, (s->next_queue << 32 | s->next_queue >> 32) ^ s->queue_count);
     h = digest_mix(h, s->format_version);
     h = digest_mix_added(h, SNAPSHOT_NEXT_BIN, s->trash.next_number - BIN_FIRST_NUMBER);
+    h = digest_mix_added(h, SNAPSHOT_TRASH_STATUS, digest_trash_status(s));
     if ((s->time_offset.ms | s->time_offset.stepped_ms | s->time_offset.stepped_to_ms) != 0)
         h = digest_mix(digest_mix(digest_mix(h, s->time_offset.ms), s->time_offset.stepped_ms),
                        s->time_offset.stepped_to_ms);

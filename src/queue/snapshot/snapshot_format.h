@@ -68,8 +68,9 @@ enum snapshot_frame {
     SNAPSHOT_POLICY = 44,
     /* Contains the number of the next bin. It precedes the bins, and is omitted if there never was one. */
     SNAPSHOT_NEXT_BIN = 45,
-    SNAPSHOT_BIN = 46,      /* A bin of the trash, in place of SNAPSHOT_QUEUE. */
-    SNAPSHOT_EXTREMES = 50, /* The extremes of the preceding queue (queue/stats_extremes.h). */
+    SNAPSHOT_BIN = 46,          /* A bin of the trash, in place of SNAPSHOT_QUEUE. */
+    SNAPSHOT_EXTREMES = 50,     /* The extremes of the preceding queue (queue/stats_extremes.h). */
+    SNAPSHOT_TRASH_STATUS = 56, /* Contains state.trash.status, unless that is 0. */
 };
 
 /* The tables that a SNAPSHOT_HISTORY frame can contain. */

@@ -597,6 +597,8 @@ load_frame(struct snapshot_loader *l, struct slice unit)
         return load_queue(l, &r);
     case SNAPSHOT_BIN:
         return load_bin(l, &r);
+    case SNAPSHOT_TRASH_STATUS:
+        return snapshot_trash_status_get(s, &r);
     case SNAPSHOT_NEXT_BIN:
         return snapshot_next_bin_get(s, &r);
     case SNAPSHOT_SESSION:

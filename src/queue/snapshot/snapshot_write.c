@@ -351,6 +351,10 @@ write_header(struct snapshot *snapshot, const struct state *s)
         queue_number_put(b, s->trash.next_number);
         write_frame(snapshot, SNAPSHOT_NEXT_BIN, slice_of(NULL, 0));
     }
+    if (digest_trash_status(s) != 0) {
+        trash_status_put(b, &s->trash.status);
+        write_frame(snapshot, SNAPSHOT_TRASH_STATUS, slice_of(NULL, 0));
+    }
     if (s->next_key != KEY_FIRST) {
         bytes_put_u32(b, s->next_key);
         write_frame(snapshot, SNAPSHOT_NEXT_KEY, slice_of(NULL, 0));

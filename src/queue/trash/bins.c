@@ -161,8 +161,8 @@ bins_find_open(const struct state *s, const struct bin_key *key, uint64_t now_ms
         return NULL;
     struct queue *bin = CONTAINER_OF(node, struct queue, in_names);
     uint64_t period_ms = key->cause < TRASH_PURGED ? BIN_RULE_PERIOD_MS : BIN_BULK_PERIOD_MS;
-    return now_ms < bin->created_ms + period_ms && bin->ledger.removed[REMOVED_MOVED] == 0 ? bin
-                                                                                           : NULL;
+    bool is_open = now_ms < bin->created_ms + period_ms && bin->ledger.removed[REMOVED_MOVED] == 0;
+    return is_open && bin->bin->orderer == key->orderer ? bin : NULL;
 }
 
 bool
@@ -221,7 +221,7 @@ trash_find_fault(const struct state *s)
         file_bytes += bin->counts.segment_bytes;
     }
     return segments == s->trash.segments && file_bytes == s->trash.file_bytes &&
-                   s->trash.bins.count <= TRASH_BINS_MAX &&
+                   s->trash.bins.count <= trash_bins_max(s) &&
                    s->trash.by_key.count == s->trash.bins.count && tree_check(&s->trash.by_key)
                ? NULL
                : "the counters of the trash do not match its bins";

@@ -10,6 +10,7 @@ struct bin_key {
     struct slice source_name; /* A lookup reads it only if `source` is 0. */
     enum trash_cause cause;
     bool is_dead;
+    uint32_t orderer;
 };
 
 /* Returns the bin that receives the messages with this key at now_ms, or NULL if they need a new

@@ -54,15 +54,23 @@ trash_accepts(const struct queue *q, enum trash_cause cause)
            (cause >= TRASH_PURGED || !expects_drops(q)) && !queue_is_disposable(q);
 }
 
+void
+trash_set_status(struct state *s, struct trash_status status)
+{
+    UNDO_SAVE(s, s->trash.status);
+    s->trash.status = status;
+}
+
 /* --- Creating bins --- */
 
 static struct queue *
 create_bin(struct state *s, const struct bin_key *key, uint64_t source_created_ms, uint64_t now_ms)
 {
-    if (s->trash.bins.count >= TRASH_BINS_MAX || s->trash.next_number == QUEUE_NUMBER_LIMIT)
+    if (s->trash.bins.count >= trash_bins_max(s) || s->trash.next_number == QUEUE_NUMBER_LIMIT)
         return NULL;
     const struct bin fields = {.source = key->source,
                                .source_created_ms = source_created_ms,
+                               .orderer = key->orderer,
                                .cause = (uint8_t)key->cause,
                                .is_dead = key->is_dead};
     UNDO_SAVE(s, s->trash.next_number);
@@ -83,6 +91,8 @@ static struct queue *
 bin_for(struct state *s, const struct queue *q, enum trash_cause cause, bool is_dead)
 {
     struct bin_key key = {.source = q->number, .cause = cause, .is_dead = is_dead};
+    if (cause == TRASH_PURGED || cause == TRASH_DELETED)
+        key.orderer = s->trash.status.orderer;
     struct queue *bin = bins_find_open(s, &key, s->outcomes.entry_ms);
     if (bin == NULL) {
         key.source_name = slice_from_text(q->name);

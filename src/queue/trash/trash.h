@@ -33,10 +33,13 @@ struct bin {
      * that has no object. The source may no longer exist. */
     uint64_t source;
     uint64_t source_created_ms;
+    /* The number of the access key that has ordered the purge or deletion, or 0. */
+    uint32_t orderer;
     uint8_t cause; /* An enum trash_cause. */
     bool is_dead;
     /* The remaining numbers are not replicated. */
     bool is_changed;        /* Set when messages enter. The leader clears it. */
+    bool is_restoring;      /* A mark of broker/trash/trash_bounds.c. */
     uint64_t adoptions;     /* How many segments the bin has adopted. */
     uint64_t adopted_bytes; /* The part of counts.paged_bytes that is in adopted segments. */
     char source_name[];     /* The stored name. */
@@ -56,6 +59,14 @@ static inline bool
 trash_is_enabled(const struct state *s)
 {
     return format_has(s->format_version, TRASH_SINCE);
+}
+
+/* Returns the number of bins at which a removal gets no new one. */
+static inline uint64_t
+trash_bins_max(const struct state *s)
+{
+    return format_has(s->format_version, TRASH_STATUS_SINCE) ? TRASH_BINS_MAX
+                                                             : TRASH_BINS_EARLY_MAX;
 }
 
 /* Returns the static name of a cause in commands and events. */
@@ -132,6 +143,19 @@ void trash_take_queue(struct state *s, struct queue *q, enum trash_cause cause);
 
 /* Applies a BIN_CREATE record, which creates the bin of trash_exchange_bin(). */
 void trash_create_exchange_bin(struct state *s, struct slice exchange, uint64_t now_ms);
+
+/* Applies a TRASH_STATUS record. */
+void trash_set_status(struct state *s, struct trash_status status);
+
+/* Encode and decode the fields of a TRASH_STATUS record. */
+void trash_status_put(struct bytes *out, const struct trash_status *status);
+void trash_status_get(struct reader *r, struct trash_status *ret_status);
+
+/* Loads a SNAPSHOT_TRASH_STATUS frame. Returns ST_CORRUPT if it is invalid or repeated. */
+enum status snapshot_trash_status_get(struct state *s, struct reader *r) MUST_USE;
+
+/* Returns the digest of s->trash.status, which is 0 if all its fields are 0. */
+uint64_t digest_trash_status(const struct state *s);
 
 /* Returns a static description of a violation of T2 to T5 or of a wrong counter, or NULL. */
 const char *trash_find_fault(const struct state *s);

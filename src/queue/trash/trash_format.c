@@ -27,6 +27,7 @@ code_bin(struct record_codec c, struct stored_bin *stored, struct bin *fields)
     CODE_U64(c, fields->source_created_ms);
     CODE_U8(c, fields->cause);
     code_bool(c, &fields->is_dead);
+    CODE_SINCE(c, TRASH_STATUS_SINCE, CODE_U32, fields->orderer);
     CODE_VARINT(c, stored->ledger.entered);
     CODE_WITH(c, ledger_removed_put, ledger_removed_get, stored->ledger.removed);
     code_rest(c, &stored->source_name);
@@ -83,6 +84,47 @@ snapshot_next_bin_get(struct state *s, struct reader *r)
     s->trash.next_number = queue_number_read(r);
     return reader_done(r) && trash_is_enabled(s) && is_first &&
                    s->trash.next_number > BIN_FIRST_NUMBER
+               ? ST_OK
+               : ST_CORRUPT;
+}
+
+static CODEC_INLINE void
+code_status(struct record_codec c, struct trash_status *status)
+{
+    CODE_U32(c, status->orderer);
+    CODE_U64(c, status->unreported);
+    CODE_U64(c, status->reported_ms);
+}
+
+void
+trash_status_put(struct bytes *out, const struct trash_status *status)
+{
+    code_status(ENCODER(out), (struct trash_status *)status);
+}
+
+void
+trash_status_get(struct reader *r, struct trash_status *ret_status)
+{
+    code_status(DECODER(r), ret_status);
+}
+
+uint64_t
+digest_trash_status(const struct state *s)
+{
+    const struct trash_status *status = &s->trash.status;
+    if ((status->orderer | status->unreported | status->reported_ms) == 0)
+        return 0;
+    uint64_t h = digest_mix(DIGEST_SEED, status->orderer);
+    return digest_mix(digest_mix(h, status->unreported), status->reported_ms) | 1;
+}
+
+enum status
+snapshot_trash_status_get(struct state *s, struct reader *r)
+{
+    bool is_first = digest_trash_status(s) == 0;
+    trash_status_get(r, &s->trash.status);
+    return reader_done(r) && format_has(s->format_version, TRASH_STATUS_SINCE) && is_first &&
+                   digest_trash_status(s) != 0 && s->trash.status.reported_ms < RECORD_TIME_LIMIT
                ? ST_OK
                : ST_CORRUPT;
 }

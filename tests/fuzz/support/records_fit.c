@@ -474,6 +474,7 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_ACCESS_USED:
     case RECORD_POLICY_SET:
     case RECORD_BIN_CREATE:
+    case RECORD_TRASH_STATUS:
     case RECORD_QUEUE_CREATE:
     case RECORD_LOGIN_SET:
     case RECORD_SETTINGS_SET:
@@ -499,7 +500,8 @@ fit_record(struct fit *fit, struct record *record)
     if (record->type == RECORD_NOOP || record->type == RECORD_EPOCH ||
         record->type == RECORD_TIME_OFFSET || record->type == RECORD_BACKUP_STATUS ||
         record->type == RECORD_ACCESS_USED || record->type == RECORD_TRANSFER ||
-        record->type == RECORD_POLICY_SET || record->type == RECORD_BIN_CREATE)
+        record->type == RECORD_POLICY_SET || record->type == RECORD_BIN_CREATE ||
+        record->type == RECORD_TRASH_STATUS)
         return true;
     if (record->type == RECORD_FORMAT_VERSION) {
         record->format_version = FORMAT_VERSION_CURRENT;

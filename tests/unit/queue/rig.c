@@ -397,6 +397,8 @@ rig_sample(enum record_type type)
             POLICY_OF_USER,          APPLY_TO_QUEUES,       -3,
             slice_from_text("shop"), slice_from_text("p"),  slice_from_text("^a"),
             slice_from_text(""),     slice_from_text("{}"), 0};
+    } else if (type == RECORD_TRASH_STATUS) {
+        record.trash_status = (struct trash_status){3, 7000, 5000};
     } else if (type == RECORD_BIN_CREATE) {
         record.exchange = slice_from_text("topics/jobs");
     } else if (type == RECORD_TIME_OFFSET) {
