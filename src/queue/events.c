@@ -20,6 +20,8 @@
  * EVENTS_CAPACITY_BYTES. */
 #define OVERHEAD_BYTES 192
 #define AGED_AT_ONCE   64
+/* A jump ends far enough below 2^53 for JSON readers to represent all later numbers. */
+#define JUMP_MAX_MS    UINT64_C(8000000000000)
 
 struct series {
     struct tree_node in_by_actor;
@@ -55,6 +57,15 @@ bool
 events_action_is_in(enum event_action action, enum events_list list)
 {
     return (ACTIONS[action].lists & list) != 0;
+}
+
+/* Format versions without EVENT_CLUSTER_RECOVER have only the removals of the other members. */
+bool
+events_is_jump(const struct record_event *fields)
+{
+    return fields->action == EVENT_CLUSTER_RESTORE || fields->action == EVENT_CLUSTER_RECOVER ||
+           (fields->action == EVENT_MEMBER_REMOVE &&
+            slice_begins_with(fields->details, EVENTS_RECOVERY_DETAIL));
 }
 
 /* --- Comparison functions --- */
@@ -285,9 +296,11 @@ events_dropped_before(const struct stored_event *e)
 /* The newest event is evicted only when a newer event is added, so numbers are never
  * reused. */
 static uint64_t
-next_number(const struct state *s)
+next_number(const struct state *s, const struct record_event *fields)
 {
-    return s->events->all.count == 0 ? 1 : events_newest(s)->number + 1;
+    uint64_t next = s->events->all.count == 0 ? 1 : events_newest(s)->number + 1;
+    return events_is_jump(fields) ? max_u64(next, min_u64(fields->at_ms, JUMP_MAX_MS) * 1000)
+                                  : next;
 }
 
 static uint64_t
@@ -366,7 +379,7 @@ uint32_t
 events_add(struct state *s, const struct record_event *fields)
 {
     struct bytes frame = {0};
-    bytes_put_u64(&frame, next_number(s));
+    bytes_put_u64(&frame, next_number(s, fields));
     bytes_put_u64(&frame, next_ordinal(events_newest_in_series(s, fields)));
     events_encode(&frame, fields);
     struct stored_event *e = stored_new(slice_of(frame.data, frame.size));

@@ -2,7 +2,7 @@
  *
  * An EVENT record adds one event with the next number. The record is in the same log
  * entry as the change that it describes, so both commit atomically. Event numbers are
- * identical on all nodes.
+ * identical on all nodes. They jump after a restore or a recovery (history_events.h).
  *
  * Each kind of actor has a budget of EVENTS_CAPACITY_BYTES. The events with the same
  * actor and action form a series. When the budget is exhausted, the largest series
@@ -18,6 +18,9 @@
 
 #define EVENTS_CAPACITY_BYTES (4u << 20)
 #define EVENTS_KEEP_MS        (UINT64_C(5) * 366 * 86400 * 1000)
+
+/* The first detail of a "cluster.remove" event that `cluster recover` has caused. */
+#define EVENTS_RECOVERY_DETAIL "\"recovery\":true"
 
 struct stored_event {
     struct tree_node in_all;
@@ -39,6 +42,10 @@ const char *events_action_name(enum event_action action);
 /* Returns true if events with this action appear in the given list (the audit log or
  * the notifications). */
 bool events_action_is_in(enum event_action action, enum events_list list);
+
+/* Returns true if the event records a restore or a recovery. Its number is then at least its time in
+ * microseconds, which exceeds every number that the lost history can have used. */
+bool events_is_jump(const struct record_event *fields);
 
 /* Returns the first event numbered above `number`, or NULL. The events that this and
  * the next five functions return are valid until the next events_add(). */

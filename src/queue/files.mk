@@ -5,6 +5,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/event_fields.h \
 	src/queue/events.c src/queue/events.h \
 	src/queue/fence.c src/queue/fence.h \
+	src/queue/history_events.c src/queue/history_events.h \
 	src/queue/import.c src/queue/import.h \
 	src/queue/index.c src/queue/index.h \
 	src/queue/key_table.c src/queue/key_table.h \
