@@ -5,6 +5,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/blob.c src/base/blob.h \
 	src/base/bytes.c src/base/bytes.h \
 	src/base/tls/cert.c src/base/tls/cert.h \
+	src/base/tls/validity.c src/base/tls/validity.h \
 	src/base/process/crash_log.c src/base/process/crash_log.h \
 	src/base/process/fault_signals.h \
 	src/base/crc32c.c src/base/crc32c.h \

@@ -170,6 +170,7 @@ add_extensions(struct maker *m)
         return true;
     return add_extension(m, NID_ext_key_usage,
                          r->kind == CERT_NODE ? "serverAuth,clientAuth" : "serverAuth") &&
+           add_extension(m, NID_netscape_comment, r->comment != NULL ? r->comment : "Holdfast") &&
            put_names(r, names, sizeof names) && add_extension(m, NID_subject_alt_name, names);
 }
 

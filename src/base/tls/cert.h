@@ -28,6 +28,8 @@ struct cert_request {
     enum cert_kind kind;
     uint64_t node_id;   /* Used only for CERT_NODE. */
     const char *common; /* The common name, or NULL for the default. */
+    /* The comment of a node or server certificate, or NULL for the default. */
+    const char *comment;
     /* Additional SANs: host names or IP addresses. */
     const char *names[CERT_NAMES_MAX];
     size_t name_count;

@@ -12,6 +12,7 @@
 #include "base/tls/pem_fault.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
+#include "ctl/commands/setup_issuer.h"
 
 #include <openssl/rand.h>
 
@@ -507,7 +508,7 @@ setup_dir_configure(const struct options *o, struct setup_dir *d)
 static enum ctl_exit
 generate_server(const struct options *o, struct setup_dir *d)
 {
-    struct cert_request r = {.kind = CERT_SERVER, .days = d->days};
+    struct cert_request r = {.kind = CERT_SERVER, .comment = SETUP_ISSUER_COMMENT, .days = d->days};
     char wildcard[sizeof d->queue_domain + 2];
     char dns[sizeof d->dns];
     char *rest = dns;
@@ -567,7 +568,8 @@ put_certificate(
 {
     const struct setup_node *node = &d->nodes.nodes[index];
     const struct setup_pair *ca = is_node ? &d->cluster_ca : &d->ca;
-    const struct cert_request request = {.kind = CERT_NODE, .node_id = node->id, .days = d->days};
+    const struct cert_request request = {
+        .kind = CERT_NODE, .node_id = node->id, .comment = SETUP_ISSUER_COMMENT, .days = d->days};
     struct setup_pair *pair = is_node ? &d->issues[index].node : &d->server;
     char name[SETUP_NAME_BYTES];
     char node_name[SETUP_NAME_BYTES];
@@ -873,13 +875,48 @@ retire_ca(const struct options *o, const struct setup_dir *d)
     return ctl_fail_file(o, d->path);
 }
 
+/* Checks that a generated certificate may replace NAME.pem in the setup directory. */
+static enum ctl_exit
+check_replaceable(const struct options *o,
+                  const struct setup_dir *d,
+                  const char *name,
+                  const struct setup_pair *pair)
+{
+    char file[FILE_NAME_BYTES];
+    struct bytes pem = {0};
+    (void)snprintf(file, sizeof file, "%s.pem", name);
+    if (!pair->is_generated || !setup_exists(d->path, file))
+        return CTL_DONE;
+    enum ctl_exit code = setup_read(o, d->path, file, &pem);
+    if (code == CTL_DONE && !setup_may_replace_certificate(text_of(&pem), text_of(&pair->cert)))
+        code = ctl_fail(o, CTL_EXISTS,
+                        "%s/%s has a certificate that setup did not issue: move it and %s.key to "
+                        "another directory, and name that with --certs",
+                        d->path, file, name);
+    bytes_fini(&pem);
+    return code;
+}
+
+static enum ctl_exit
+check_certificates(const struct options *o, const struct setup_dir *d)
+{
+    char name[SETUP_NAME_BYTES];
+    enum ctl_exit code = check_replaceable(o, d, "server", &d->server);
+    for (size_t i = 0; i < d->nodes.count && code == CTL_DONE; i++) {
+        (void)snprintf(name, sizeof name, "node-%" PRIu64, d->nodes.nodes[i].id);
+        code = check_replaceable(o, d, name, &d->issues[i].node);
+    }
+    return code;
+}
+
 enum ctl_exit
 setup_dir_save(const struct options *o, struct setup_dir *d)
 {
     char name[SETUP_NAME_BYTES];
-    enum ctl_exit code = d->is_new          ? write_new(o, d)
-                         : d->has_new_token ? write_restored(o, d)
-                                            : CTL_DONE;
+    enum ctl_exit code = check_certificates(o, d);
+    if (code != CTL_DONE)
+        return code;
+    code = d->is_new ? write_new(o, d) : d->has_new_token ? write_restored(o, d) : CTL_DONE;
     if (code == CTL_DONE)
         code = write_pair(o, d, "cluster-ca", &d->cluster_ca);
     if (code == CTL_DONE)

@@ -20,6 +20,7 @@
 #include "ctl/cli/exit.h"
 #include "ctl/commands/commands.h"
 #include "ctl/commands/setup_dir.h"
+#include "ctl/commands/setup_issuer.h"
 #include "ctl/transport/holdfastd.h"
 #include "ctl/transport/socket.h"
 
@@ -58,8 +59,9 @@ struct install {
     char data[SETUP_PATH_BYTES + 32];
     const struct passwd *user; /* The service's user, or NULL with --root and in the checks. */
     bool uses_systemd;
-    struct bytes config; /* The existing configuration file, or empty. */
-    bool is_configured;  /* True if that file belongs to the bundle's node. */
+    struct bytes config;   /* The existing configuration file, or empty. */
+    bool is_configured;    /* True if that file belongs to the bundle's node. */
+    bool keeps_server_pem; /* True if the installed server certificate is the operator's own. */
     bool is_running;
     bool is_late;        /* True if the node has not become ready within READY_TIMEOUT_MS. */
     struct bytes absent; /* The names of the peers that are not running. */
@@ -376,6 +378,40 @@ is_expired(const struct install *in, const char *name)
     return is_over;
 }
 
+/* Sets ret_is_kept if the installed file `name` is one that the bundle's field must not replace. */
+static enum ctl_exit
+find_own_file(const struct install *in,
+              const char *name,
+              enum bundle_field field,
+              bool *ret_is_kept)
+{
+    struct bytes pem = {.is_secret = true};
+    const char *fresh = in->bundle.text[field];
+    enum ctl_exit code =
+        setup_exists(in->etc, name) ? setup_read(in->o, in->etc, name, &pem) : CTL_DONE;
+    *ret_is_kept = code == CTL_DONE && pem.size > 0 &&
+                   !(field == BUNDLE_CLUSTER_CA
+                         ? setup_may_replace_cas((const char *)pem.data, fresh)
+                         : setup_may_replace_certificate((const char *)pem.data, fresh));
+    bytes_fini(&pem);
+    return code;
+}
+
+/* Checks that a renewal may replace a file of the peer links. It cannot just keep one of them,
+ * because the node certificate and its CA must match. */
+static enum ctl_exit
+check_replaceable(const struct install *in, const char *name, enum bundle_field field)
+{
+    bool is_kept;
+    enum ctl_exit code = find_own_file(in, name, field, &is_kept);
+    if (!is_kept)
+        return code;
+    return ctl_fail(in->o, CTL_EXISTS,
+                    "%s/%s has a certificate that setup did not issue: supply its successor with "
+                    "'holdfastctl setup renew --certs DIR', or move the file away",
+                    in->etc, name);
+}
+
 /* Checks that the node can be renewed, and that its peers will accept the new node
  * certificate. Peers that are not yet renewed trust the same CAs as this node does now, so
  * the certificate is verified against the installed CAs. That check is skipped if the
@@ -396,10 +432,14 @@ check_renewal(const struct install *in)
                         "the node uses other certificate files than setup writes: set "
                         "cluster-cert and cluster-key to %s/cluster.pem",
                         in->etc);
-    if (!setup_exists(in->etc, "cluster-ca.pem") || is_expired(in, "cluster.pem"))
-        return CTL_DONE;
+    enum ctl_exit code = check_replaceable(in, "cluster.pem", BUNDLE_CLUSTER_PEM);
+    if (code == CTL_DONE)
+        code = check_replaceable(in, "cluster-ca.pem", BUNDLE_CLUSTER_CA);
+    if (code != CTL_DONE || !setup_exists(in->etc, "cluster-ca.pem") ||
+        is_expired(in, "cluster.pem"))
+        return code;
     setup_node_name(in->bundle.node_id, name);
-    enum ctl_exit code = setup_read(in->o, in->etc, "cluster-ca.pem", &ca);
+    code = setup_read(in->o, in->etc, "cluster-ca.pem", &ca);
     if (code == CTL_DONE && !setup_verify(in->bundle.text[BUNDLE_CLUSTER_PEM],
                                           (const char *)ca.data, name, true, reason))
         code = ctl_fail(in->o, CTL_FAILED,
@@ -417,9 +457,12 @@ check(struct install *in)
         code = check_identity(in);
     if (code == CTL_DONE)
         code = check_certificates(in);
+    if (code == CTL_DONE && in->is_configured)
+        code = find_own_file(in, "server.pem", BUNDLE_SERVER_PEM, &in->keeps_server_pem);
     if (code != CTL_DONE || in->o->is_renewal)
         return code == CTL_DONE ? check_renewal(in) : code;
-    if (in->is_configured && (is_expired(in, "cluster.pem") || is_expired(in, "server.pem")))
+    if (in->is_configured &&
+        (is_expired(in, "cluster.pem") || (!in->keeps_server_pem && is_expired(in, "server.pem"))))
         return ctl_fail(in->o, CTL_FAILED,
                         "an installed certificate has expired: add --renew to replace it");
     if (in->is_configured)
@@ -610,7 +653,7 @@ write_files(struct install *in)
         code = write_state(in);
     if (code == CTL_DONE)
         code = put_cluster_files(in);
-    if (code == CTL_DONE)
+    if (code == CTL_DONE && !in->keeps_server_pem)
         code = put_file(in, "server.pem", b->text[BUNDLE_SERVER_PEM], is_renewal);
     return code;
 }
@@ -713,7 +756,8 @@ apply_to_service(struct install *in)
         code = wait_for_certificate(in, "cluster-listen", in->bundle.text[BUNDLE_CLUSTER_PEM]);
     /* Check the server certificate on the admin port, because the other client ports
      * may be closed while the cluster has no leader. */
-    if (code == CTL_DONE && is_configured_file(in, "tls-cert", "server.pem"))
+    if (code == CTL_DONE && !in->keeps_server_pem &&
+        is_configured_file(in, "tls-cert", "server.pem"))
         code = wait_for_certificate(in, "admin-listen", in->bundle.text[BUNDLE_SERVER_PEM]);
     return code;
 }
@@ -764,7 +808,8 @@ put_outcome(const struct install *in, struct bytes *text)
         bytes_put_text(text, "passed all checks. Nothing was changed.");
         return;
     }
-    bytes_put_text(text, o->is_renewal       ? "has new certificates"
+    bytes_put_text(text, o->is_renewal       ? in->keeps_server_pem ? "has a new node certificate"
+                                                                    : "has new certificates"
                          : in->must_restore  ? "is restored"
                          : in->is_configured ? "was already installed"
                                              : "is installed");
@@ -773,11 +818,16 @@ put_outcome(const struct install *in, struct bytes *text)
     else if (in->uses_systemd)
         bytes_put_text(text, ", but it is stopped.");
     else if (o->is_renewal)
-        bytes_put_text(text, ". Send SIGHUP to holdfastd to load them.");
+        bytes_put_text(text, ". Send SIGHUP to holdfastd to load the files.");
     else
         bytes_printf(text, ". Start it with: holdfastd --config %s/%s", in->etc, CONFIG_FILE);
     if (o->is_renewal && in->new_config.size > 0)
         bytes_put_text(text, " Restart it to apply the changed settings.");
+    if (o->is_renewal && in->keeps_server_pem)
+        bytes_printf(text,
+                     " It keeps your own %s/server.pem%s. To replace that file, move it away and "
+                     "renew again.",
+                     in->etc, is_expired(in, "server.pem") ? ", which has expired" : "");
     if (in->is_configured)
         return;
     if (b->is_joining) {

@@ -379,6 +379,76 @@ test("the operator's own certificates are verified and used, and the own CA key 
   assert.equal(certificate(`${a}/etc/holdfast/server.pem`).fingerprint, certificate("own/server.pem").fingerprint);
 });
 
+/** Issues NAME/server.pem or NAME/node-1.pem with `holdfastctl cert`. Returns the certificate and its key. */
+function issueOwn(name, ca, kind = ["server", "--dns", "*.example.net"]) {
+  must(["cert", ...kind, "--ca-cert", `${ca}.pem`, "--ca-key", `${ca}.key`, "--out", name]);
+  const file = `${name}/${kind[0] === "node" ? "node-1" : "server"}`;
+  return read(`${file}.pem`) + read(`${file}.key`);
+}
+
+test("renew keeps the server certificate of the manual's Certbot hook until the operator supplies one", () => {
+  const [a] = HOSTS;
+  const [installed, renew] = [`${a}/etc/holdfast/server.pem`, ["setup", "renew", a, ...VIA]];
+  setUp([a]);
+  must(["cert", "ca", "public"]);
+  const own = issueOwn("live", "public/ca");
+  renameSync(path("live/server.pem"), path("live/fullchain.pem"));
+  renameSync(path("live/server.key"), path("live/privkey.pem"));
+  const [, hook] = /### With Certbot[^]*?```sh\n([^]*?)```/.exec(
+    readFileSync(join(root, "docs/operations/install.md"), "utf8"),
+  );
+  const script = `chgrp() { :; }; systemctl() { :; }\n${hook.replaceAll("/etc/", `${path(a)}/etc/`)}`;
+  assert.equal(spawnSync("sh", ["-ec", script], { env: { ...process.env, RENEWED_LINEAGE: path("live") } }).status, 0);
+  for (const kept of [
+    own,
+    issueOwn("more", "holdfast-cluster/ca"),
+    expiredPem(path("public"), "ca", a),
+    read("live/privkey.pem"),
+  ]) {
+    if (kept !== own) write(installed, kept);
+    const node = read(`${a}/etc/holdfast/cluster.pem`);
+    const result = ctl(renew);
+    assert.equal(result.status, 0, result.stderr);
+    assert.match(result.stderr, /has a new node certificate.* keeps your own .*server.pem/);
+    assert.equal(read(installed), kept);
+    assert.notEqual(read(`${a}/etc/holdfast/cluster.pem`), node);
+  }
+  renameSync(path(installed), path("moved.pem"));
+  must(renew);
+  assert.ok(certificate(installed).verify(certificate("holdfast-cluster/ca.pem").publicKey));
+
+  write(installed, own);
+  issueOwn("own", "public/ca");
+  copyFileSync(path("public/ca.pem"), path("own/ca.pem"));
+  must([...renew, "--certs", "own"]);
+  assert.equal(certificate(installed).fingerprint, certificate("own/server.pem").fingerprint);
+});
+
+test("renew refuses to replace the operator's node certificate, CA or file in the setup directory", () => {
+  const [a] = HOSTS;
+  const renew = ["setup", "renew", a, ...VIA];
+  setUp([a]);
+  must(["cert", "ca", "pki"]);
+  for (const [file, text] of [
+    [`${a}/etc/holdfast/cluster.pem`, issueOwn("node", "holdfast-cluster/cluster-ca", ["node", "1"])],
+    [`${a}/etc/holdfast/cluster-ca.pem`, read("holdfast-cluster/cluster-ca.pem") + read("pki/ca.pem")],
+    ["holdfast-cluster/server.pem", issueOwn("own", "pki/ca")],
+  ]) {
+    write(file, text);
+    rejects(renew, new RegExp(`${file} has a certificate that setup did not issue`));
+    renameSync(path(file), path("moved.pem"));
+    must(renew);
+  }
+});
+
+test("renew replaces the certificates that it has issued with an earlier CA", () => {
+  const [a] = HOSTS;
+  for (const name of ["first", "second"]) must(["cert", "ca", name]);
+  setUp([a], "--certs", "first");
+  must(["setup", "renew", a, "--certs", "second", ...VIA]);
+  assert.ok(certificate(`${a}/etc/holdfast/server.pem`).verify(certificate("second/ca.pem").publicKey));
+});
+
 test("a server certificate that the system trusts retires the generated CA", () => {
   must(CREATE);
   const generated = read("holdfast-cluster/ca.pem");
