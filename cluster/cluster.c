@@ -588,15 +588,15 @@ cluster_reload_certificates(struct cluster *c)
     if (status != ST_OK)
         log_event(LOG_ERROR, "certificate.refused", "use=cluster reason=%s", log_quote(reason));
     else
-        log_event(LOG_INFO, "certificate.loaded", "use=cluster expires_s=%" PRId64,
-                  cluster_tls_expires_s(c->tls));
+        log_event(LOG_INFO, "certificate.loaded", "use=cluster expires_s=%" PRIu64,
+                  cluster_tls_validity(c->tls).ends_secs);
     return status;
 }
 
-int64_t
-cluster_certificate_expires_s(const struct cluster *c)
+struct validity
+cluster_certificate_validity(const struct cluster *c)
 {
-    return cluster_tls_expires_s(c->tls);
+    return cluster_tls_validity(c->tls);
 }
 
 /* --- Opening and closing --- */
@@ -744,8 +744,8 @@ cluster_open(uv_loop_t *loop,
     uv_check_start(&c->check, on_check);
     open_relay(c);
     cluster_set_members(c, &options->members);
-    log_event(LOG_INFO, "cluster.listening", "address=%s expires_s=%" PRId64,
-              log_quote(options->listen_address), cluster_tls_expires_s(c->tls));
+    log_event(LOG_INFO, "cluster.listening", "address=%s expires_s=%" PRIu64,
+              log_quote(options->listen_address), cluster_tls_validity(c->tls).ends_secs);
     *ret_cluster = c;
     return ST_OK;
 }

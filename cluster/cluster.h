@@ -31,6 +31,7 @@
 #define HF_CLUSTER_CLUSTER_H
 
 #include "base/link_fault.h"
+#include "base/tls/validity.h"
 #include "raft/rlog.h"
 
 #include <uv.h>
@@ -189,7 +190,7 @@ cluster_peer(const struct cluster *c, uint64_t peer, struct cluster_peer_info *r
 /* Returns a refused process that has connected in the last few seconds, or NULL if there are at most `index`
  * of them. The result is valid until the event loop continues. */
 const struct cluster_refused *cluster_refused(const struct cluster *c, uint32_t index);
-/* Returns the expiry time of this node's certificate, in seconds since 1970. */
-int64_t cluster_certificate_expires_s(const struct cluster *c);
+/* Returns the validity period of this node's certificate. */
+struct validity cluster_certificate_validity(const struct cluster *c);
 
 #endif

@@ -21,6 +21,7 @@
 
 #include "base/bytes.h"
 #include "base/tls/tls_pace.h"
+#include "base/tls/validity.h"
 
 #include <openssl/ssl.h>
 
@@ -48,8 +49,8 @@ void cluster_tls_free(struct cluster_tls *t);
 /* Reloads the files. On failure, returns ST_INVALID with the cause in reason and leaves
  * t unchanged. */
 enum status cluster_tls_reload(struct cluster_tls *t, char reason[TLS_REASON_MAX]) MUST_USE;
-/* Returns the expiry time of this node's certificate, in seconds since 1970. */
-int64_t cluster_tls_expires_s(const struct cluster_tls *t);
+/* Returns the validity period of this node's certificate. */
+struct validity cluster_tls_validity(const struct cluster_tls *t);
 
 /* Creates a TLS session on fd, which is borrowed. `pace` limits the rate of the peer's
  * handshake and other non-data records (base/tls/tls_pace.h). The caller frees the session

@@ -4,6 +4,32 @@ rule_files:
 evaluation_interval: 15s
 
 tests:
+  - name: a certificate raises an alert in its last 14 days, but only in the last quarter of its lifetime
+    interval: 1m
+    input_series:
+      - series: holdfast_certificate_not_after_seconds{instance="hours-41-of-160", use="client"}
+        values: 147600x2
+      - series: holdfast_certificate_not_before_seconds{instance="hours-41-of-160", use="client"}
+        values: -428400x2
+      - series: holdfast_certificate_not_after_seconds{instance="hours-39-of-160", use="client"}
+        values: 140400x2
+      - series: holdfast_certificate_not_before_seconds{instance="hours-39-of-160", use="client"}
+        values: -435600x2
+      - series: holdfast_certificate_not_after_seconds{instance="days-15-of-365", use="client"}
+        values: 1296000x2
+      - series: holdfast_certificate_not_before_seconds{instance="days-15-of-365", use="client"}
+        values: -30240000x2
+      - series: holdfast_certificate_not_after_seconds{instance="days-13-of-365", use="client"}
+        values: 1123200x2
+      - series: holdfast_certificate_not_before_seconds{instance="days-13-of-365", use="client"}
+        values: -30412800x2
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastCertificateExpires"})
+        eval_time: 1m
+        exp_samples:
+          - {labels: '{instance="hours-39-of-160"}', value: 1}
+          - {labels: '{instance="days-13-of-365"}', value: 1}
+
   - name: an exceeded quota raises an alert only if the rejections continue
     interval: 15s
     input_series:

@@ -84,10 +84,13 @@ groups:
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#a-backup-is-overdue
 
       - alert: HoldfastCertificateExpires
-        expr: holdfast_certificate_not_after_seconds - time() < 14 * 86400
+        expr: >-
+          holdfast_certificate_not_after_seconds - time() < 14 * 86400
+          unless holdfast_certificate_not_after_seconds - time()
+            >= (holdfast_certificate_not_after_seconds - holdfast_certificate_not_before_seconds) / 4
         labels: {severity: warning}
         annotations:
-          summary: The {{ $labels.use }} certificate of {{ $labels.instance }} expires within 14 days
+          summary: The {{ $labels.use }} certificate of {{ $labels.instance }} expires soon
           description: Run 'holdfastctl setup renew', or replace your own certificate and its key and send SIGHUP. The certificate.loaded log event confirms the change.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#a-certificate-expires
 

@@ -611,10 +611,10 @@ refused_certificate(struct problem_text *s, const uint64_t *h)
 static void
 certificate(struct problem_text *s, const struct problem_subject *of)
 {
-    enum health which = problems_first_certificate(of->node);
+    uint64_t wall_ms = sample_wall_ms(of->cluster, of->now_ms);
+    enum health which = problems_first_certificate(of->node, wall_ms);
     bool is_client = which == HEALTH_CLIENT_CERTIFICATE_MS;
     uint64_t end_ms = of->node->health[which];
-    uint64_t wall_ms = sample_wall_ms(of->cluster, of->now_ms);
     bool is_refused = problems_has_refused_certificate(of->node);
     if (is_refused)
         refused_certificate(s, of->node->health);

@@ -2,6 +2,7 @@
  * use the same threshold. Only the alerts for failed logins and restarts need more than the problems do. */
 #include "diagnostics/problems.h"
 
+#include "base/tls/validity.h"
 #include "broker/publish/rejections.h"
 #include "diagnostics/forecast.h"
 #include "diagnostics/rates.h"
@@ -16,7 +17,6 @@
 #define DISK_LOW_PERCENT           10
 #define FILLING_WARN_MS            DAY_MS
 #define FILLING_CRITICAL_MS        (2 * HOUR_MS)
-#define CERTIFICATE_CRITICAL_MS    (3 * DAY_MS)
 #define NEARLY_FULL_PERCENT        80
 /* A single tenant is rejected at 78% of the memory for messages, and only the reserve is left from
  * 88% (broker/core/memory.h). */
@@ -105,9 +105,26 @@ problems_check_cluster(struct problems *p, const struct cluster_sample *f, uint6
     set(p, PROBLEM_LOGINS, warn_if(problems_count_failed_logins(f) > 0), now_ms);
 }
 
-enum health
-problems_first_certificate(const struct node_sample *f)
+/* `which` is HEALTH_CLIENT_CERTIFICATE_MS or HEALTH_CLUSTER_CERTIFICATE_MS. */
+static enum severity
+expiry_severity(const struct node_sample *f, enum health which, uint64_t wall_ms)
 {
+    enum health from = which == HEALTH_CLIENT_CERTIFICATE_MS ? HEALTH_CLIENT_CERTIFICATE_FROM_MS
+                                                             : HEALTH_CLUSTER_CERTIFICATE_FROM_MS;
+    struct validity v = {f->health[from] / 1000, f->health[which] / 1000};
+    if (v.ends_secs == 0)
+        return SEVERITY_NONE;
+    return critical_if(wall_ms > 1000 * validity_critical_at_secs(v),
+                       warn_if(wall_ms > 1000 * validity_warn_at_secs(v)));
+}
+
+enum health
+problems_first_certificate(const struct node_sample *f, uint64_t wall_ms)
+{
+    enum severity client = expiry_severity(f, HEALTH_CLIENT_CERTIFICATE_MS, wall_ms);
+    enum severity cluster = expiry_severity(f, HEALTH_CLUSTER_CERTIFICATE_MS, wall_ms);
+    if (client != cluster)
+        return client > cluster ? HEALTH_CLIENT_CERTIFICATE_MS : HEALTH_CLUSTER_CERTIFICATE_MS;
     uint64_t client_ms = f->health[HEALTH_CLIENT_CERTIFICATE_MS];
     uint64_t cluster_ms = f->health[HEALTH_CLUSTER_CERTIFICATE_MS];
     return cluster_ms == 0 || (client_ms != 0 && client_ms <= cluster_ms)
@@ -148,17 +165,14 @@ problems_count_expiring_keys(const struct state *s,
 bool
 problems_certificate_expires(const struct node_sample *f, uint64_t wall_ms)
 {
-    uint64_t end_ms = f->health[problems_first_certificate(f)];
-    return end_ms != 0 && end_ms < wall_ms + PROBLEM_CERTIFICATE_DAYS * DAY_MS;
+    return expiry_severity(f, problems_first_certificate(f, wall_ms), wall_ms) != SEVERITY_NONE;
 }
 
 static enum severity
 certificate_severity(const struct node_sample *f, uint64_t wall_ms)
 {
-    uint64_t end_ms = f->health[problems_first_certificate(f)];
-    if (!problems_certificate_expires(f, wall_ms))
-        return warn_if(problems_has_refused_certificate(f));
-    return critical_if(end_ms < wall_ms + CERTIFICATE_CRITICAL_MS, SEVERITY_WARN);
+    enum severity expiry = expiry_severity(f, problems_first_certificate(f, wall_ms), wall_ms);
+    return expiry != SEVERITY_NONE ? expiry : warn_if(problems_has_refused_certificate(f));
 }
 
 /* Returns the severity of "disk-filling". To keep the problem from flapping, the

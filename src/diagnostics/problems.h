@@ -8,15 +8,14 @@
 
 #include "diagnostics/sample.h"
 
-#define PROBLEM_CERTIFICATE_DAYS 14
-#define PROBLEM_KEY_EXPIRY_MS    (UINT64_C(14) * 24 * 3600 * 1000)
+#define PROBLEM_KEY_EXPIRY_MS  (UINT64_C(14) * 24 * 3600 * 1000)
 /* A series of failed logins ends after this time without a failure. */
-#define PROBLEM_LOGINS_MS        (UINT64_C(5) * 60 * 1000)
+#define PROBLEM_LOGINS_MS      (UINT64_C(5) * 60 * 1000)
 /* Two measurements of how long a node has been down can differ by this much. */
-#define PROBLEM_DOWN_JITTER_MS   3000
-#define PROBLEM_SKEW_MS          2000
+#define PROBLEM_DOWN_JITTER_MS 3000
+#define PROBLEM_SKEW_MS        2000
 /* The server cannot tell a hung handler from a long job, and ordinary jobs can take half an hour. */
-#define PROBLEM_STUCK_MS         (UINT64_C(60) * 60 * 1000)
+#define PROBLEM_STUCK_MS       (UINT64_C(60) * 60 * 1000)
 
 /* Problems of equal severity are displayed in the order of this list. */
 /* clang-format off */
@@ -136,10 +135,11 @@ uint32_t problems_count_expiring_keys(const struct state *s,
 /* Returns the number of failed logins in the current series of all nodes together. */
 uint64_t problems_count_failed_logins(const struct cluster_sample *f);
 
-/* Returns the index in f->health of the node's certificate that expires first. */
-enum health problems_first_certificate(const struct node_sample *f);
+/* Returns the index in f->health of the node's certificate whose expiry is more severe, or else
+ * earlier. */
+enum health problems_first_certificate(const struct node_sample *f, uint64_t wall_ms);
 
-/* Returns true if one of the node's certificates expires within PROBLEM_CERTIFICATE_DAYS. */
+/* Returns true if one of the node's certificates expires soon (base/tls/validity.h). */
 bool problems_certificate_expires(const struct node_sample *f, uint64_t wall_ms);
 
 /* Returns true if the node's latest reload has refused one of its certificates. */

@@ -158,6 +158,9 @@ enum health {
     /* The expiry time of the certificate that clients see, or 0 if it is unknown. */
     HEALTH_CLIENT_CERTIFICATE_MS,
     HEALTH_CLUSTER_CERTIFICATE_MS,
+    /* The time from which that certificate is valid, or 0 if it is unknown. */
+    HEALTH_CLIENT_CERTIFICATE_FROM_MS,
+    HEALTH_CLUSTER_CERTIFICATE_FROM_MS,
     HEALTH_SEGMENTS_MISSING, /* Archive segments that the node has yet to fetch. */
     HEALTH_SEGMENTS_LOST,    /* Archive segments that no node has intact. */
     HEALTH_BACKLOG_MISSING,  /* Backlog segments that the node has yet to fetch. */

@@ -154,9 +154,8 @@ struct metrics {
     const char *membership;              /* The static string from node_membership(). */
     uint64_t log_dropped;                /* See log_relay_dropped(). */
     char waiting[METRICS_WAITING_BYTES]; /* The text from node_describe_bootstrap(). */
-    /* The expiry time of the certificate that clients see, in seconds since 1970. */
-    int64_t client_certificate_s;
-    int64_t cluster_certificate_s;
+    struct validity client_certificate;  /* The certificate that clients see. */
+    struct validity cluster_certificate;
     uint64_t refusals[FAILURE_END - FAILURE_FIRST];
     struct transaction_totals transactions;
     struct unroutable_totals unroutable;

@@ -173,16 +173,25 @@ put_process(struct prom *p, const struct process_status *s)
 }
 
 static void
+put_certificate_times(struct prom *p, uint64_t client_secs, uint64_t cluster_secs)
+{
+    prom_begin(p);
+    prom_label(p, "use", "client");
+    prom_u64(p, client_secs);
+    prom_begin(p);
+    prom_label(p, "use", "cluster");
+    prom_u64(p, cluster_secs);
+}
+
+static void
 put_certificates(struct prom *p, const struct metrics *m)
 {
     prom_family(p, "holdfast_certificate_not_after_seconds", PROM_GAUGE,
                 "UNIX time at which the loaded certificate expires.");
-    prom_begin(p);
-    prom_label(p, "use", "client");
-    prom_i64(p, m->client_certificate_s);
-    prom_begin(p);
-    prom_label(p, "use", "cluster");
-    prom_i64(p, m->cluster_certificate_s);
+    put_certificate_times(p, m->client_certificate.ends_secs, m->cluster_certificate.ends_secs);
+    prom_family(p, "holdfast_certificate_not_before_seconds", PROM_GAUGE,
+                "UNIX time from which the loaded certificate is valid.");
+    put_certificate_times(p, m->client_certificate.begins_secs, m->cluster_certificate.begins_secs);
 }
 
 /* --- clients --- */

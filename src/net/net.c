@@ -273,10 +273,10 @@ net_reload_certificates(struct net *n)
     return tls_reload(&n->shared.tls);
 }
 
-uint64_t
-net_certificate_expires_secs(const struct net *n)
+struct validity
+net_certificate_validity(const struct net *n)
 {
-    return atomic_load(&n->shared.tls.expires_secs);
+    return validity_of(SSL_CTX_get0_certificate(n->shared.tls.context));
 }
 
 struct fingerprint

@@ -11,6 +11,7 @@
 #include "base/container/mailbox.h"
 #include "base/fingerprint.h"
 #include "base/limits.h"
+#include "base/tls/validity.h"
 #include "base/topic_name.h"
 #include "protocol/protocol.h"
 #include "rpc/rpc.h"
@@ -135,8 +136,8 @@ void net_set_target_delay(struct net *n, uint64_t target_us);
 /* Reloads the certificate files. Returns ST_INVALID and continues with the old
  * certificate if the new files are unusable. */
 enum status net_reload_certificates(struct net *n) MUST_USE;
-/* Returns the expiry of the current certificate in seconds since 1970. */
-uint64_t net_certificate_expires_secs(const struct net *n);
+/* Returns the validity period of the current certificate. Core thread only. */
+struct validity net_certificate_validity(const struct net *n);
 /* Returns the fingerprint of the current certificate. Core thread only. */
 struct fingerprint net_certificate_fingerprint(const struct net *n);
 

@@ -22,14 +22,14 @@ certificate_days(int64_t ends_s, int64_t now_s)
 }
 
 static void
-log_expiry(const char *use, const char *file, int64_t ends_s)
+log_expiry(const char *use, const char *file, struct validity v)
 {
     int64_t now_s = (int64_t)(node_wall_ms() / MS_PER_SECOND);
-    int64_t days = certificate_days(ends_s, now_s);
+    int64_t days = certificate_days((int64_t)v.ends_secs, now_s);
     if (days < 0)
         log_event(LOG_ERROR, "certificate.expired", "use=%s file=%s days=%lld", use,
                   log_quote(file), (long long)days);
-    else if (days < CERTIFICATE_WARN_DAYS)
+    else if (now_s > (int64_t)validity_warn_at_secs(v))
         log_event(LOG_WARN, "certificate.expires", "use=%s file=%s days=%lld", use, log_quote(file),
                   (long long)days);
 }
@@ -40,8 +40,8 @@ certificates_tick(struct node *n, uint64_t now_ms)
     if (now_ms < n->certificates_at_ms)
         return;
     n->certificates_at_ms = now_ms + DAY_MS;
-    log_expiry("client", n->config->tls_cert, (int64_t)net_certificate_expires_secs(n->net));
-    log_expiry("cluster", n->config->cluster_cert, cluster_certificate_expires_s(n->cluster));
+    log_expiry("client", n->config->tls_cert, net_certificate_validity(n->net));
+    log_expiry("cluster", n->config->cluster_cert, cluster_certificate_validity(n->cluster));
 }
 
 void

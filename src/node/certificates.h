@@ -10,12 +10,10 @@
 
 struct node;
 
-#define CERTIFICATE_WARN_DAYS 14
-
 /* Reloads both certificates from their files and schedules an immediate expiry check.
  * If a certificate fails to load, its previous version stays in use. */
 void certificates_reload(struct node *n);
-/* Logs each certificate that has expired or expires within CERTIFICATE_WARN_DAYS. Call
+/* Logs each certificate that has expired or expires soon (base/tls/validity.h). Call
  * it in every event loop iteration. The check runs at startup, after a reload and once
  * a day. */
 void certificates_tick(struct node *n, uint64_t now_ms);

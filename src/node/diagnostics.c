@@ -27,8 +27,6 @@
 
 _Static_assert(RLOG_MEMBERS_MAX <= LIMIT_PEERS,
                "the health monitor must have a slot for every member");
-_Static_assert(CERTIFICATE_WARN_DAYS == PROBLEM_CERTIFICATE_DAYS,
-               "the log and the problems use the same threshold for certificate expiry");
 _Static_assert(CLUSTER_CLOCK_SKEW_MS == PROBLEM_SKEW_MS,
                "the log and the problems use the same threshold for clock skew");
 
@@ -55,6 +53,8 @@ static const char *const HEALTH_NAMES[HEALTH_COUNT] = {
     [HEALTH_CONNECTIONS] = "connections",
     [HEALTH_CLIENT_CERTIFICATE_MS] = "client_certificate_ms",
     [HEALTH_CLUSTER_CERTIFICATE_MS] = "cluster_certificate_ms",
+    [HEALTH_CLIENT_CERTIFICATE_FROM_MS] = "client_certificate_from_ms",
+    [HEALTH_CLUSTER_CERTIFICATE_FROM_MS] = "cluster_certificate_from_ms",
     [HEALTH_SEGMENTS_MISSING] = "segments_missing",
     [HEALTH_SEGMENTS_LOST] = "segments_lost",
     [HEALTH_BACKLOG_MISSING] = "backlog_segments_missing",
@@ -219,7 +219,8 @@ collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
     const struct rlog *rlog = replica_rlog(n->replica);
     const struct store_report *archive = &storage_status(n->replica, STORE_ARCHIVE)->report;
     uint64_t admitted_bytes = account_admitted_bytes(&s->accounts.sum);
-    int64_t cluster_end_s = cluster_certificate_expires_s(n->cluster);
+    struct validity client = net_certificate_validity(n->net);
+    struct validity cluster = cluster_certificate_validity(n->cluster);
     struct disk_status disk;
     disk_get_status(n->disk, &disk);
     bool is_known = disk.free_bytes <= disk.capacity_bytes;
@@ -235,8 +236,10 @@ collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
     health[HEALTH_MEMORY_PERCENT] =
         n->memory.messages_bytes == 0 ? 0 : 100 * admitted_bytes / n->memory.messages_bytes;
     collect_process(n, health);
-    health[HEALTH_CLIENT_CERTIFICATE_MS] = 1000 * net_certificate_expires_secs(n->net);
-    health[HEALTH_CLUSTER_CERTIFICATE_MS] = cluster_end_s > 0 ? 1000 * (uint64_t)cluster_end_s : 0;
+    health[HEALTH_CLIENT_CERTIFICATE_MS] = 1000 * client.ends_secs;
+    health[HEALTH_CLUSTER_CERTIFICATE_MS] = 1000 * cluster.ends_secs;
+    health[HEALTH_CLIENT_CERTIFICATE_FROM_MS] = 1000 * client.begins_secs;
+    health[HEALTH_CLUSTER_CERTIFICATE_FROM_MS] = 1000 * cluster.begins_secs;
     health[HEALTH_CLIENT_CERTIFICATE_REFUSED] = n->is_tls_cert_refused;
     health[HEALTH_CLUSTER_CERTIFICATE_REFUSED] = n->is_cluster_cert_refused;
     health[HEALTH_SEGMENTS_MISSING] = archive->missing;

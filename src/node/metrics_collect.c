@@ -150,8 +150,8 @@ metrics_collect(struct node *n, struct metrics *m)
     m->watch = n->watch;
     m->log_dropped = log_relay_dropped();
     rlog_get_members(replica_rlog(n->replica), &m->members);
-    m->client_certificate_s = (int64_t)net_certificate_expires_secs(n->net);
-    m->cluster_certificate_s = cluster_certificate_expires_s(n->cluster);
+    m->client_certificate = net_certificate_validity(n->net);
+    m->cluster_certificate = cluster_certificate_validity(n->cluster);
     for (unsigned code = FAILURE_FIRST; code < FAILURE_END; code++)
         m->refusals[code - FAILURE_FIRST] = broker_refusals(b, code);
     m->transactions = broker_transaction_totals(b);

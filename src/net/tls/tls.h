@@ -19,7 +19,6 @@ struct net_listener;
 struct tls {
     pthread_mutex_t lock; /* Protects context. */
     SSL_CTX *context;
-    _Atomic uint64_t expires_secs; /* The certificate's expiry in seconds since 1970. */
     char *cert_file;
     char *key_file;
     char *ca_file; /* The CA for client certificates, or NULL. */

@@ -84,6 +84,19 @@ function make(name, { section = "server", ca = "ca", days = 100, sign = [] } = {
   return name;
 }
 
+/** Makes a certificate for 100 days, of which `days` are left. Only `openssl ca` can set the first day. */
+function makeAged(name, { section = "server", ca = "ca", days }) {
+  make(name, { section, ca });
+  writeFileSync(path("index.txt"), "");
+  const settings = "database=index.txt\nnew_certs_dir=.\nrand_serial=yes\ndefault_md=sha256\npolicy=any";
+  writeFileSync(path("aged.cnf"), `[aged]\n${settings}\n[any]\ncommonName=supplied\n`);
+  const start = new Date(Date.now() - (100 - days) * 86400000).toISOString().replace(/[-:T]|\.\d+/g, "");
+  const files = `-in ${name}.csr -cert ${ca}.pem -keyfile ${ca}.key -out ${name}.pem -extfile openssl.cnf`;
+  const dates = `-startdate ${start} -days ${days}`;
+  openssl(...`ca -batch -notext -config aged.cnf -name aged ${files} -extensions ${section} ${dates}`.split(" "));
+  return name;
+}
+
 const serial = (file) =>
   String(openssl("x509", "-in", file, "-noout", "-serial"))
     .trim()
@@ -187,8 +200,29 @@ test("an invalid server certificate is logged with the reason, and the old one s
   await reload(leader, good);
 });
 
+test("six days are a problem only at the end of a longer lifetime", async () => {
+  const hasProblem = () => cluster.ctl(leader.id, "status").problems.some(({ kind }) => kind === "certificate");
+  makeAged("old", { days: 6 });
+  await reload(leader, { [live.cert()]: "old.pem", [live.key()]: "old.key" });
+  await until(hasProblem);
+  make("new", { days: 6 });
+  const count = readLog(leader).length;
+  await reload(leader, { [live.cert()]: "new.pem", [live.key()]: "new.key" });
+  const metrics = await scrape(leader);
+  const [from, to] = ["before", "after"].map((end) =>
+    value(metrics, `holdfast_certificate_not_${end}_seconds`, { use: "client" }),
+  );
+  assert.equal(Math.round((to - from) / 3600), 144);
+  await until(() => !hasProblem());
+  assert.ok(
+    !readLog(leader)
+      .slice(count)
+      .some((l) => l.event === "certificate.expires"),
+  );
+});
+
 test("an expiry within 14 days is reported at SIGHUP and in the metrics", async () => {
-  make("short", { days: 5 });
+  makeAged("short", { days: 5 });
   const quiet = await hup(leader);
   assert.ok(!quiet.some((l) => l.event === "certificate.expires"));
   const lines = await reload(leader, { [live.cert()]: "short.pem", [live.key()]: "short.key" });
@@ -233,9 +267,9 @@ test("reloading the cluster certificates keeps the peer links open", async () =>
     return true;
   });
   const term = value(await scrape(leader), "holdfast_raft_term");
-  const days = { 1: 200, 2: 201, 3: 10 };
+  const days = { 1: 90, 2: 91, 3: 10 };
   for (const node of cluster.info.nodes) {
-    const name = make(`new${node.id}`, { section: `node${node.id}`, ca: "cluster-ca", days: days[node.id] });
+    const name = makeAged(`new${node.id}`, { section: `node${node.id}`, ca: "cluster-ca", days: days[node.id] });
     const lines = await reload(node, {
       [join(node.dir, "cluster.pem")]: `${name}.pem`,
       [join(node.dir, "cluster.key")]: `${name}.key`,

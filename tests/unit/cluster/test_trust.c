@@ -479,14 +479,14 @@ START_TEST(a_reload_accepts_valid_files_and_otherwise_keeps_the_old_ones)
     rig_start(&rig, 1);
     rig_start(&rig, 2);
     ck_assert(rig_connect(&rig, 1, 2));
-    int64_t expires_s = cluster_certificate_expires_s(rig.nodes[1].cluster);
+    uint64_t expires_s = cluster_certificate_validity(rig.nodes[1].cluster).ends_secs;
 
     /* A truncated file leaves the old certificate in use. */
     FILE *f = fopen(rig_path(&rig, 1, ".crt"), "w");
     fputs("-----BEGIN CERTIFICATE-----\nMIIB", f);
     fclose(f);
     ck_assert_int_eq(cluster_reload_certificates(rig.nodes[1].cluster), ST_INVALID);
-    ck_assert_int_eq(cluster_certificate_expires_s(rig.nodes[1].cluster), expires_s);
+    ck_assert_uint_eq(cluster_certificate_validity(rig.nodes[1].cluster).ends_secs, expires_s);
     rig_stop(&rig, 2);
     rig_start(&rig, 2);
     ck_assert(rig_connect(&rig, 1, 2));
@@ -494,7 +494,8 @@ START_TEST(a_reload_accepts_valid_files_and_otherwise_keeps_the_old_ones)
     struct test_cert cert = {"node-1.holdfast.internal", TEST_USAGE_BOTH, -60, 400000};
     issue(1, &cert);
     ck_assert_int_eq(cluster_reload_certificates(rig.nodes[1].cluster), ST_OK);
-    ck_assert_int_gt(cluster_certificate_expires_s(rig.nodes[1].cluster), expires_s + 86400);
+    ck_assert_uint_gt(cluster_certificate_validity(rig.nodes[1].cluster).ends_secs,
+                      expires_s + 86400);
     /* Existing links stay up. */
     ck_assert(rig_is_up(&rig, 1, 2) && rig_is_up(&rig, 2, 1));
     rig_stop(&rig, 2);

@@ -180,6 +180,9 @@ START_TEST(queue_sample_yields_the_expected_problem)
 }
 END_TEST
 
+#define CLIENT_CERTIFICATE_OF_160_HOURS(hours_left)                                                \
+    [HEALTH_CLIENT_CERTIFICATE_MS] = NOW + (hours_left) * (DAY / 24),                              \
+    [HEALTH_CLIENT_CERTIFICATE_FROM_MS] = NOW - (160 - (hours_left)) * (DAY / 24)
 #define HEALTH(...)                                                                                \
     {                                                                                              \
         .is_connected = true, .health = { __VA_ARGS__ }                                            \
@@ -238,6 +241,18 @@ static const struct {
     {HEALTH([HEALTH_CLIENT_CERTIFICATE_MS] = NOW + 99 * DAY,
             [HEALTH_CLUSTER_CERTIFICATE_MS] = NOW - DAY),
      "critical certificate: The certificate in cluster-cert expired 24 hours ago."},
+    /* A certificate for 160 hours warns in its last 40 hours, and is critical in its last 20. */
+    {HEALTH(CLIENT_CERTIFICATE_OF_160_HOURS(160)), ""},
+    {HEALTH(CLIENT_CERTIFICATE_OF_160_HOURS(41)), ""},
+    {HEALTH(CLIENT_CERTIFICATE_OF_160_HOURS(39)),
+     "warn certificate: The certificate in tls-cert expires in 39 hours."},
+    {HEALTH(CLIENT_CERTIFICATE_OF_160_HOURS(21)),
+     "warn certificate: The certificate in tls-cert expires in 21 hours."},
+    {HEALTH(CLIENT_CERTIFICATE_OF_160_HOURS(19)),
+     "critical certificate: The certificate in tls-cert expires in 19 hours."},
+    /* It must not hide the other certificate, although it expires first. */
+    {HEALTH(CLIENT_CERTIFICATE_OF_160_HOURS(100), [HEALTH_CLUSTER_CERTIFICATE_MS] = NOW + 9 * DAY),
+     "warn certificate: The certificate in cluster-cert expires in 9 days."},
     {HEALTH([HEALTH_SEGMENTS_MISSING] = 2), "warn archive: 2 archive segments missing."},
     {HEALTH([HEALTH_BACKLOG_MISSING] = 1), "warn segments-missing: 1 backlog segment missing."},
     {HEALTH([HEALTH_DISK_FREE_BYTES] = 1440 * MIB, [HEALTH_DISK_LOSS_BYTES] = MIB), ""},

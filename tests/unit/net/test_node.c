@@ -152,7 +152,7 @@ START_TEST(certificate_reload_is_atomic)
     certificate_make(rig.dir, -1, 60);
     ck_assert_int_eq(net_reload_certificates(rig.net), ST_OK);
     ck_assert_uint_ne(fingerprint(), first);
-    uint64_t expires = net_certificate_expires_secs(rig.net);
+    uint64_t expires = net_certificate_validity(rig.net).ends_secs;
     ck_assert_uint_gt(expires, (uint64_t)time(NULL) + 59 * 86400);
     /* An existing connection is not affected. */
     ck_assert(client_send_text(&before, PUBLISH));
