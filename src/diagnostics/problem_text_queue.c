@@ -30,6 +30,7 @@
 
 #define SAMPLE_MESSAGES  100  /* The messages scanned to find a dominant key or reason. */
 #define SAMPLE_CONSUMERS 1000 /* The consumers scanned to find one at its capacity. */
+#define ADVISED_BINS     4    /* The most restore commands in the advice of one problem. */
 
 /* Appends advice to the recommended action, and replaces each NAME in it with the queue's
  * name. */
@@ -939,6 +940,50 @@ blame_setting(struct problem_text *s, const struct queue *q, unsigned rules)
                  setting_info(id)->name);
 }
 
+/* Returns true if the bin has received messages of the current series of q's drops. A bin of an earlier
+ * series had closed when this one began. */
+static bool
+is_bin_of_drops(const struct queue *bin, const struct queue *q)
+{
+    const enum trash_cause cause = bin->bin->cause;
+    return bin->bin->source == q->number && cause != TRASH_REJECTED && cause < TRASH_PURGED &&
+           bin->created_ms + BIN_RULE_PERIOD_MS > q->drops.first_ms;
+}
+
+/* Names the restores that return only messages which the problem has counted. The problem does not
+ * count a message that has reached its own expiration, although it shares a bin with the others. */
+static void
+advise_restore(struct problem_text *s, const struct problem_subject *of, const struct queue *q)
+{
+    uint64_t entered = 0;
+    uint64_t named = 0;
+    BIN_FOREACH (bin, q->state) {
+        if (is_bin_of_drops(bin, q))
+            entered += bin->ledger.entered;
+    }
+    const bool has_uncounted = entered > q->drops.count;
+    const bool may_expire = trim_may_expire(q, NULL);
+    bool has_others = false;
+    BIN_FOREACH (bin, q->state) {
+        if (!is_bin_of_drops(bin, q) || bin->counts.messages == 0)
+            continue;
+        if (named == ADVISED_BINS || (has_uncounted && bin->bin->cause == TRASH_EXPIRED)) {
+            has_others = true;
+            continue;
+        }
+        bytes_printf(&s->next, "%s'holdfastctl trash restore --bin %s%s' restores %s",
+                     named++ == 0 ? "Then " : ", and ", bin->name, may_expire ? " --yes" : "",
+                     phrase_counted(bin->counts.messages, "message").text);
+    }
+    if (named > 0)
+        bytes_put_text(&s->next, may_expire ? ", which can expire again. " : ". ");
+    if (has_others)
+        advise(s, of,
+               named > 0 ? "'holdfastctl trash list NAME' shows the bins with the rest. "
+                         : "'holdfastctl trash list NAME' shows their bins, which also have "
+                           "messages that reached their own expiration. ");
+}
+
 static void
 dropped(struct problem_text *s, const struct problem_subject *of)
 {
@@ -952,11 +997,8 @@ dropped(struct problem_text *s, const struct problem_subject *of)
     bytes_printf(&s->text, "The queue deleted %s that nobody had finished, most recently %s ago.",
                  phrase_counted(drops.count, "message").text,
                  phrase_duration(sample_age_ms(drops.last_ms, of->now_ms)).text);
-    if (trash_accepts(q, TRASH_EXPIRED))
-        advise(s, of,
-               q->purpose == PURPOSE_HOLDING
-                   ? "'holdfastctl trash list' shows the messages that can be restored. "
-                   : "'holdfastctl trash restore NAME --all' restores the durable ones. ");
+    if (q->purpose == PURPOSE_HOLDING && trash_accepts(q, TRASH_EXPIRED))
+        advise(s, of, "'holdfastctl trash list' shows the messages that can be restored. ");
     if (q->purpose == PURPOSE_HOLDING && drops.rules == 1u << DROP_DEAD_ROUTE) {
         bytes_put_text(&s->cause, "When they became due, their delayed exchange did not exist, or "
                                   "had no binding for them.");
@@ -972,6 +1014,8 @@ dropped(struct problem_text *s, const struct problem_subject *of)
     else
         blame_setting(s, q, drops.rules);
     bytes_put_text(&s->next, ", or let consumers keep up. ");
+    if (q->purpose != PURPOSE_HOLDING && q->drops.last_ms + DROPS_SERIES_MS > of->now_ms)
+        advise_restore(s, of, q);
     advise(s, of,
            "'holdfastctl msg outcomes NAME' lists recent deletions. If the queue drops messages by "
            "design, run 'holdfastctl queue set NAME expect-drops=yes'.");

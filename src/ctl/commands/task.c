@@ -98,11 +98,35 @@ watch(const struct options *o, struct control_reply *a)
     return code;
 }
 
+/* Shows the dry run of a command that the node has refused without --yes, and asks. If the user agrees,
+ * sends the command with --yes. */
+static enum ctl_exit
+ask_and_request(const struct options *o, const char *const *words, struct control_reply *ret_reply)
+{
+    struct options dry = *o;
+    struct options sure = *o;
+    dry.is_dry_run = dry.given[OPTION_DRY_RUN] = true;
+    sure.given[OPTION_ACCEPT_EXPIRY] = true;
+    enum ctl_exit code = control_request(&dry, words, ret_reply);
+    if (code != CTL_DONE || ret_reply->exit != CTL_DONE)
+        return code;
+    ctl_note(o, "%.*s", (int)ret_reply->text.size, (const char *)ret_reply->text.data);
+    control_reply_fini(ret_reply);
+    return ctl_confirm(o, "Restore the messages of all causes?")
+               ? control_request(&sure, words, ret_reply)
+               : CTL_USAGE;
+}
+
 static enum ctl_exit
 request_and_watch(const struct options *o, const char *verb, char **argv)
 {
+    const char *const *words = WORDS(o->state->command->noun, verb, argv[0]);
     struct control_reply reply;
-    enum ctl_exit code = control_request(o, WORDS(o->state->command->noun, verb, argv[0]), &reply);
+    enum ctl_exit code = control_request(o, words, &reply);
+    if (code == CTL_DONE && reply_bool(&reply.fields, "needs_yes") && ctl_can_ask(o)) {
+        control_reply_fini(&reply);
+        code = ask_and_request(o, words, &reply);
+    }
     if (code != CTL_DONE)
         return code;
     if (!o->has_no_wait)

@@ -187,12 +187,36 @@ test("a restore takes the oldest bin first, and leaves a job whose id is pending
   const [newer] = await t.publish("twice", bodies("newer"));
   await t.json("queue delete twice --yes");
   const [pending] = await fill("twice", [{ body: "again", jobid: "report" }]);
-  const { moved, remaining } = await t.json("trash restore twice --all");
+  const { moved, remaining } = await t.json("trash restore twice --all --yes");
   assert.deepEqual([moved, remaining, await causesOf("twice")], [2, 1, ["1 purged"]]);
   assert.deepEqual(
     (await t.consume("twice", 3)).map(({ id }) => id),
     [pending, old, newer],
   );
+});
+
+test("the advice for dropped messages returns no purged ones, and a restore of both asks", async () => {
+  await fill("advised max-length=3 on-overflow=drop-head", bodies("wrong", "wrong"));
+  await t.json("msg purge advised --yes");
+  const [dropped] = await t.publish("advised", numbered(4));
+  await t.consume("advised", 3);
+  const isDrop = ({ kind, queue }) => kind === "messages-dropped" && queue === "advised";
+  const { next } = await until(async () => JSON.parse((await t.ctl("problems --json")).out).problems.find(isDrop));
+  const advice = /'holdfastctl (trash restore [^']*)' restores 1 message/.exec(next) ?? assert.fail(next);
+  const all = "trash restore advised --all";
+  await t.refused(EXIT.usage, /different causes \(1 overflowed, 2 purged\).*--yes/, all);
+  const answer = (keys) =>
+    onTerminal([...all.split(" "), "--socket", t.cluster.info.nodes[t.node].socket], 200, [
+      ["Restore the messages of all causes?", keys],
+    ]);
+  assert.match((await answer("n\n")).out, /3 messages of advised[^]*1 overflowed, 2 purged[^]*nothing was done/);
+  await t.json(advice[1]);
+  assert.deepEqual([await idsOf("advised"), await causesOf("advised")], [[dropped], ["2 purged"]]);
+
+  await t.publish("advised", numbered(3));
+  await t.consume("advised", 3);
+  assert.equal((await answer("y\n")).status, 0);
+  assert.deepEqual([(await idsOf("advised")).length, await causesOf("advised")], [3, []]);
 });
 
 test("a restore continues after a failover, and does not take what fails again meanwhile", async () => {

@@ -18,12 +18,15 @@
 #include <stdio.h>
 #include <string.h>
 
+#define CAUSES_BYTES (TRASH_CAUSES * sizeof ", 18446744073709551615 overflowed")
+
 /* The context of a command that searches bins. */
 struct trash_context {
     struct bin_search search;
     struct filter_storage storage;
     struct as_of as_of;
     char target[STORED_NAME_BYTES + 1];
+    char causes[CAUSES_BYTES]; /* The result of list_mixed_causes(). */
 };
 
 /* --- List --- */
@@ -106,6 +109,45 @@ context_new(struct command *command)
 
 /* --- Restore --- */
 
+/* Counts the selected messages by cause, as in "5 overflowed, 500 purged". The text is empty if all
+ * have one cause. */
+static void
+list_mixed_causes(const struct command *command,
+                  const struct bin_selection *bins,
+                  char ret_text[CAUSES_BYTES])
+{
+    uint64_t messages[TRASH_CAUSES] = {};
+    unsigned causes = 0;
+    size_t size = 0;
+    SELECTED_BIN_FOREACH (bin, command, bins) {
+        causes += messages[bin->bin->cause] == 0;
+        messages[bin->bin->cause] += bin->counts.messages;
+    }
+    ret_text[0] = '\0';
+    for (enum trash_cause cause = 0; causes > 1 && cause < TRASH_CAUSES; cause++)
+        if (messages[cause] > 0)
+            size +=
+                (size_t)snprintf(ret_text + size, CAUSES_BYTES - size, "%s%" PRIu64 " %s",
+                                 size > 0 ? ", " : "", messages[cause], trash_cause_name(cause));
+}
+
+/* Sends an error reply whose member needs_yes lets holdfastctl ask, and frees the command. */
+static void
+refuse_mixed_causes(struct command *command, const struct trash_context *context)
+{
+    bytes_printf(&command->text,
+                 "the bins of %s have different causes (%s): select one from 'trash list' with "
+                 "--bin, or add --yes to restore all",
+                 name_plain_text(context->search.bins.sources[0]), context->causes);
+    struct json_writer w = command_begin_json(command);
+    command->exit = EXIT_USAGE;
+    json_put_text(&w, "error", slice_of(command->text.data, command->text.size));
+    json_put_u64(&w, "exit", command->exit);
+    json_put_bool(&w, "needs_yes", true);
+    json_object_end(&w);
+    command_done(command);
+}
+
 static void
 reply_dry_restore_cb(struct command *command)
 {
@@ -121,6 +163,8 @@ reply_dry_restore_cb(struct command *command)
                  search->count, plural(search->count), search->bins.sources[0], context->target);
     if (search->taken > 0)
         bytes_printf(&command->text, "; remaining: %" PRIu64 " " UNRESTORED_TEXT, search->taken);
+    if (context->causes[0] != '\0')
+        bytes_printf(&command->text, "\nthe bins have different causes: %s", context->causes);
     if (search->may_expire)
         command_warn_of_expiry(command, &w);
     json_object_end(&w);
@@ -200,7 +244,10 @@ handle_trash_restore(struct command *command)
     const struct queue *target = find_target(command, oldest);
     if (target == NULL)
         return;
-    if (!o->is_dry_run) {
+    list_mixed_causes(command, bins, context->causes);
+    if (!o->is_dry_run && context->causes[0] != '\0' && !o->accepts_expiry) {
+        refuse_mixed_causes(command, context);
+    } else if (!o->is_dry_run) {
         start_restore(command, context, oldest, target);
     } else if (command_begin_op(command)) {
         (void)snprintf(context->target, sizeof context->target, "%s", target->name);

@@ -137,8 +137,11 @@ word_ended(struct wording *w, uint64_t count)
     if (others > 0)
         bytes_printf(&w->text, " So are those of %" PRIu64 " other bin%s.", others, plural(others));
     bytes_put_u8(&w->text, '\n');
-    advise(w, "If you need them, declare the queue again without an expiry or auto-delete, and run "
-              "'holdfastctl trash restore NAME --all'.");
+    bytes_put_text(&w->text, "What to do: If you need them, declare the queue again without an "
+                             "expiry or auto-delete, and run 'holdfastctl trash restore --bin ");
+    put_member(&w->text, &w->details, "bin");
+    bytes_put_text(&w->text,
+                   others > 0 ? "'. 'holdfastctl trash list' shows the other bins.\n" : "'.\n");
     w->is_of_trash = true;
 }
 
