@@ -29,6 +29,8 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/subset.c src/queue/subset.h \
 	src/queue/task.c src/queue/task.h \
 	src/queue/trash/bins.c src/queue/trash/bins.h \
+	src/queue/trash/definition.c src/queue/trash/definition.h \
+	src/queue/trash/definition_format.c \
 	src/queue/trash/trash.c src/queue/trash/trash.h \
 	src/queue/trash/trash_fields.h \
 	src/queue/trash/trash_format.c \

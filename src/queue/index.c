@@ -719,6 +719,6 @@ queue_unpin(struct state *s, struct queue *q)
     if (q->tenant != NULL && q->bin == NULL) /* A queue from a corrupt snapshot may have none. */
         account_add(&s->accounts, q->tenant->account, ACCOUNT_QUEUES, -(uint64_t)QUEUE_COST_BYTES);
     tenant_put(s, q->tenant);
-    mem_free(q->bin);
+    bin_free(q->bin);
     mem_free(q);
 }

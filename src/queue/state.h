@@ -84,12 +84,13 @@ struct node_outcomes {
 
 /* The bins of the trash (queue/trash/trash.h). */
 struct trash {
-    struct tree bins;      /* Ordered by number, with the node queue.in_numbers. */
-    struct tree by_key;    /* Ordered by source and cause, with the node queue.in_names. */
-    uint64_t next_number;  /* The number for the next new bin. */
-    uint64_t segments;     /* The bins' part of state.backlog_segments. */
-    uint64_t file_bytes;   /* The bins' part of state.backlog_bytes. */
-    struct tenant *tenant; /* The tenant of all bins. */
+    struct tree bins;          /* Ordered by number, with the node queue.in_numbers. */
+    struct tree by_key;        /* Ordered by source and cause, with the node queue.in_names. */
+    uint64_t next_number;      /* The number for the next new bin. */
+    uint64_t segments;         /* The bins' part of state.backlog_segments. */
+    uint64_t file_bytes;       /* The bins' part of state.backlog_bytes. */
+    uint64_t definition_bytes; /* The memory of the bins' definitions. */
+    struct tenant *tenant;     /* The tenant of all bins. */
     struct trash_status status;
     bool is_changed; /* Set with bin.is_changed. Not replicated. */
 };

@@ -22,6 +22,7 @@
 /* The flags that end the selection of a stored task. */
 #define FLAG_FORBIDS_EXPIRY 1
 #define FLAG_AS_OF          2
+#define FLAG_INCLUDES_DLQ   4
 
 static uint32_t
 count_tasks(const struct queue *q)
@@ -74,7 +75,8 @@ task_restore_bin(const struct state *s, const struct task_restore *restore, uint
 {
     for (const struct queue *bin = trash_bin_from(s, number);
          bin != NULL && bin->number <= restore->last_bin; bin = trash_bin_after(bin))
-        if (bin_source_hash(bin) == restore->source_hash &&
+        if ((bin_source_hash(bin) == restore->source_hash ||
+             (restore->includes_dlq && bin_is_of_dlq(bin, restore->source_hash))) &&
             (restore->orderer == 0 || restore->orderer == bin->bin->orderer))
             return bin;
     return NULL;
@@ -163,8 +165,13 @@ task_state_name(enum task_state state)
 struct queue *
 task_destination(const struct state *s, const struct queue_task *task, const struct message *m)
 {
-    if (task->kind == TASK_RESTORE)
-        return state_queue(s, task->target);
+    if (task->kind == TASK_RESTORE) {
+        struct queue *to = state_queue(s, task->target);
+        return to != NULL && task->restore.includes_dlq && m->queue->bin != NULL &&
+                       bin_is_of_dlq(m->queue, task->restore.source_hash)
+                   ? queue_dead_target(s, to)
+                   : to;
+    }
     if (m->state == MESSAGE_DEAD || task->kind == TASK_PROMOTE)
         return m->queue;
     if (task_returns_forwarded(task))
@@ -326,9 +333,13 @@ code_selection(struct record_codec c, struct queue_task *task)
     code_condition(c, task->match.text, &task->match.text_size);
     code_condition(c, task->match.attribute, &task->match.attribute_size);
     uint8_t flags = (task->forbids_expiry ? FLAG_FORBIDS_EXPIRY : 0) |
-                    (task->as_of.before_ms != 0 ? FLAG_AS_OF : 0);
+                    (task->as_of.before_ms != 0 ? FLAG_AS_OF : 0) |
+                    (task->restore.includes_dlq ? FLAG_INCLUDES_DLQ : 0);
     CODE_U8(c, flags);
-    code_require(c, flags <= (FLAG_FORBIDS_EXPIRY | FLAG_AS_OF));
+    code_require(c, flags <= (FLAG_FORBIDS_EXPIRY | FLAG_AS_OF | FLAG_INCLUDES_DLQ));
+    if ((flags & FLAG_INCLUDES_DLQ) != 0 && code_require_version(c, TRASH_DEFINITIONS_SINCE) &&
+        c.is_decoding)
+        task->restore.includes_dlq = true;
     if (c.is_decoding)
         task->forbids_expiry = (flags & FLAG_FORBIDS_EXPIRY) != 0;
     if ((flags & FLAG_AS_OF) != 0 && code_require_version(c, TASK_AS_OF_SINCE)) {

@@ -190,6 +190,7 @@ forget(struct state *s, const struct undo_record *undo)
         break;
     case UNDO_TEXT:
     case UNDO_METADATA:
+    case UNDO_DEFINITION:
         blob_put(undo->kind == UNDO_TEXT ? undo->text.old : undo->metadata.old);
         break;
     case UNDO_DEDUP:
@@ -339,6 +340,9 @@ undo_one(struct state *s, const struct undo_record *undo)
     case UNDO_METADATA:
         blob_put(metadata_swap(s, undo->metadata.queue, undo->metadata.old));
         undo->metadata.queue->changed_ms = undo->metadata.old_changed_ms;
+        break;
+    case UNDO_DEFINITION:
+        blob_put(bin_swap_definition(undo->metadata.queue, undo->metadata.old));
         break;
     case UNDO_ROW:
         stats_history_remove_last(undo->history.history);

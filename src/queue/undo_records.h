@@ -36,6 +36,7 @@ enum undo_kind {
     UNDO_SETTING,
     UNDO_FENCE,
     UNDO_METADATA,
+    UNDO_DEFINITION,   /* A bin's definition was edited. It uses the fields of UNDO_METADATA. */
     UNDO_ROW,          /* A stats history row was added. */
     UNDO_TRIM,         /* Stats history rows were sealed or trimmed. */
     UNDO_MSG_HISTORY,  /* An event was added to a message history. */
@@ -222,6 +223,10 @@ struct undo_record {
 /* Appends a zeroed undo record and returns it for the caller to fill in. The pointer is
  * valid until the next call. Returns NULL if the state has no undo log. */
 struct undo_record *undo_log_add(struct state *s, enum undo_kind kind);
+
+/* Gives a bin this definition without an undo record, and returns the previous one. Either may be
+ * NULL. The references change their owners. */
+struct blob *bin_swap_definition(struct queue *bin, struct blob *definition) MUST_USE;
 
 /* Adds an UNDO_VALUE record for a field that is about to change. */
 #define UNDO_SAVE(s, field)                                                                        \

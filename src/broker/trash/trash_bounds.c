@@ -4,7 +4,7 @@
 #include "broker/backlog/page_records.h"
 #include "broker/core/audit.h"
 #include "broker/core/internal.h"
-#include "queue/trash/trash.h"
+#include "queue/trash/definition.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -34,8 +34,7 @@ trash_drop_lost_segment(struct broker *b, const struct queue *bin, uint64_t segm
 static bool
 must_delete(const struct broker *b, const struct queue *bin)
 {
-    return bin->counts.messages == 0 || b->clock.time_ms >= bin->created_ms + BIN_KEEP_MS ||
-           b->is_full ||
+    return bin_is_spent(bin) || b->clock.time_ms >= bin->created_ms + BIN_KEEP_MS || b->is_full ||
            (queue_resident_bytes(bin) > 0 && memory_is_short(b) && !page_out_is_possible(b));
 }
 
@@ -43,7 +42,7 @@ must_delete(const struct broker *b, const struct queue *bin)
 static void
 show_to_pager(struct broker *b, const struct queue *bin)
 {
-    if (!bin->bin->is_changed && leader_queue_peek(bin) != NULL)
+    if (bin->counts.messages == 0 || (!bin->bin->is_changed && leader_queue_peek(bin) != NULL))
         return;
     bin->bin->is_changed = false;
     struct leader_queue *lq = leader_queue_use(bin);

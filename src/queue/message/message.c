@@ -12,7 +12,8 @@
 #include "queue/message/producer.h"
 #include "queue/snapshot/snapshot_write.h"
 #include "queue/topic/shared.h"
-#include "queue/trash/trash.h"
+#include "queue/topic/subscription.h"
+#include "queue/trash/definition.h"
 
 #include <assert.h>
 #include <string.h>
@@ -191,6 +192,32 @@ message_promote(struct state *s, struct message *m, uint64_t order, uint64_t now
     message_move(s, m, &position, &event);
 }
 
+/* Returns the source_queue of m after its restore to `to`. A message that returns to its dead-letter
+ * queue can still be redriven from there, also if the owner of that NAME.dlq was created again. */
+static uint64_t
+restored_source(const struct state *s, const struct message *m, const struct queue *to)
+{
+    uint64_t source = m->delivery.source_queue;
+    if (source == 0 || strcmp(m->queue->bin->source_name, to->name) != 0)
+        return 0;
+    const struct queue *owner = trash_keeps_definitions(s) ? queue_of_dlq(s, to) : NULL;
+    return owner != NULL && state_queue(s, source) == NULL ? owner->number : source;
+}
+
+/* The retention period of the dead letter begins again. */
+static void
+restore_dead_letter(
+    struct state *s, struct message *m, struct queue *to, uint64_t order, uint64_t now_ms)
+{
+    struct message_position position = message_position(m);
+    position_enter(&position, &m->fields, to);
+    position.order = order;
+    position.since = now_ms;
+    position.removal = REMOVED_MOVED;
+    position.delivery.source_queue = restored_source(s, m, to);
+    message_move(s, m, &position, NULL);
+}
+
 void
 message_redrive(
     struct state *s, struct message *m, struct queue *to, uint64_t order, uint64_t now_ms)
@@ -198,6 +225,10 @@ message_redrive(
     assert(m->state == MESSAGE_DEAD || m->state == MESSAGE_WAITING);
     if (to != m->queue && !queue_id_is_free(to, &m->id)) {
         message_remove(s, m, REMOVED_MERGED);
+        return;
+    }
+    if (message_returns_dead(m)) {
+        restore_dead_letter(s, m, to, order, now_ms);
         return;
     }
     const struct bin *bin = m->queue->bin;
@@ -214,9 +245,7 @@ message_redrive(
     if (to != m->queue) {
         position.has_outcome = bin == NULL;
         position.removal = REMOVED_MOVED;
-        /* A message that is restored to its dead-letter queue can still be redriven from there. */
-        if (bin == NULL || strcmp(bin->source_name, to->name) != 0)
-            position.delivery.source_queue = 0;
+        position.delivery.source_queue = bin == NULL ? 0 : restored_source(s, m, to);
         position.delivery.first_ms = 0;
         /* A job that was released (queue/jobs/job_index.h) takes its id again if that is free. */
         if (trash_is_enabled(s))

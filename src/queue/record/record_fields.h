@@ -345,6 +345,7 @@ struct task_restore {
     uint64_t bin; /* The number of the bin that the steps now take from. It may no longer exist. */
     uint64_t last_bin;
     uint64_t source_hash; /* The bin_source_hash() of the bins. */
+    bool includes_dlq;    /* If set, the bins of the source's NAME.dlq fill the task's NAME.dlq. */
     uint32_t orderer;     /* Unless it is 0, the restore takes only the bins with this orderer. */
 };
 

@@ -90,6 +90,7 @@ trash_index_bin(struct state *s, struct queue *bin)
     (bin->is_deleted ? tree_remove : tree_insert)(&s->trash.by_key, &bin->in_names);
     s->trash.segments += sign * bin->segments.count;
     s->trash.file_bytes += sign * bin->counts.segment_bytes;
+    s->trash.definition_bytes += sign * bin_definition_bytes(bin);
 }
 
 struct queue *
@@ -114,6 +115,14 @@ bin_new(struct state *s, uint64_t number, const struct bin *fields, struct slice
     q->tier = TIER_STANDARD;
     q->settings = shared_settings_get(s, settings);
     return q;
+}
+
+void
+bin_free(struct bin *bin)
+{
+    if (bin != NULL)
+        blob_put(bin->definition);
+    mem_free(bin);
 }
 
 /* --- Lookups --- */
@@ -186,6 +195,15 @@ bin_source_hash(const struct queue *bin)
     return digest_mix_bytes(DIGEST_SEED, slice_from_text(bin->bin->source_name));
 }
 
+bool
+bin_is_of_dlq(const struct queue *bin, uint64_t owner_hash)
+{
+    const char *name = bin->bin->source_name;
+    const char *suffix = strrchr(name, '.');
+    return suffix != NULL && strcmp(suffix, SUBSCRIPTION_DLQ_SUFFIX) == 0 &&
+           digest_mix_bytes(DIGEST_SEED, slice_of(name, (size_t)(suffix - name))) == owner_hash;
+}
+
 /* --- Check --- */
 
 static const char *
@@ -213,14 +231,17 @@ trash_find_fault(const struct state *s)
 {
     uint64_t segments = 0;
     uint64_t file_bytes = 0;
+    uint64_t definition_bytes = 0;
     BIN_FOREACH (bin, s) {
         const char *fault = find_bin_fault(s, bin);
         if (fault != NULL)
             return fault;
         segments += bin->segments.count;
         file_bytes += bin->counts.segment_bytes;
+        definition_bytes += bin_definition_bytes(bin);
     }
     return segments == s->trash.segments && file_bytes == s->trash.file_bytes &&
+                   definition_bytes == s->trash.definition_bytes &&
                    s->trash.bins.count <= trash_bins_max(s) &&
                    s->trash.by_key.count == s->trash.bins.count && tree_check(&s->trash.by_key)
                ? NULL

@@ -9,6 +9,7 @@
 #include "queue/metadata_fields.h"
 #include "queue/topic/subscription.h"
 #include "queue/trash/bins.h"
+#include "queue/trash/definition.h"
 #include "queue/undo_records.h"
 
 #include <assert.h>
@@ -208,6 +209,9 @@ trash_take_queue(struct state *s, struct queue *q, enum trash_cause cause)
     assert(q->counts.messages == q->counts.durable);
     if (!trash_accepts(q, cause))
         return;
+    struct queue *first = trash_keeps_definition_of(q) ? bin_for(s, q, cause, false) : NULL;
+    if (first != NULL)
+        blob_put(bin_swap_definition(first, definition_copy(s, q)));
     take_resident(s, q, cause, false);
     take_resident(s, q, cause, true);
     for (struct backlog_segment *g = backlog_after(q, 0); g != NULL;) {

@@ -5,7 +5,7 @@
  *
  *   message_remove()  moves the message to its bin instead of freeing it.
  *   backlog_drop()    moves the manifest entry to the bin. The file keeps its name and its bytes.
- *   queue_delete()    does both for all messages of the queue.
+ *   queue_delete()    does both for all messages, and keeps the definition (definition.h).
  *
  * The leader deletes bins (broker/trash/trash_bounds.h), and pages and restores their messages with
  * the records of ordinary queues.
@@ -37,6 +37,8 @@ struct bin {
     uint32_t orderer;
     uint8_t cause; /* An enum trash_cause. */
     bool is_dead;
+    struct blob *definition; /* See queue/trash/definition.h. May be NULL. */
+    uint64_t restored_to; /* The number of the queue that was created from the definition, or 0. */
     /* The remaining numbers are not replicated. */
     bool is_changed;        /* Set when messages enter. The leader clears it. */
     bool is_restoring;      /* A mark of broker/trash/trash_bounds.c. */
@@ -46,8 +48,9 @@ struct bin {
 };
 
 /* Visits the bins, oldest first. The body must not delete `bin`. */
-#define BIN_FOREACH(bin, s)                                                                        \
-    for (struct queue *bin = trash_bin_from(s, 0); bin != NULL; bin = trash_bin_after(bin))
+#define BIN_FOREACH(bin, s) BIN_FOREACH_FROM(bin, s, 0)
+#define BIN_FOREACH_FROM(bin, s, number)                                                           \
+    for (struct queue *bin = trash_bin_from(s, number); bin != NULL; bin = trash_bin_after(bin))
 
 /* Visits all queues and then all bins. The body must not delete q. */
 #define QUEUE_AND_BIN_FOREACH(q, s)                                                                \
@@ -107,6 +110,16 @@ bin_missed(const struct queue *bin)
     return bin->ledger.removed[REMOVED_LOST];
 }
 
+/* Returns the memory of the bin's definition. */
+static inline uint64_t
+bin_definition_bytes(const struct queue *bin)
+{
+    return bin->bin->definition == NULL ? 0 : bin->bin->definition->size;
+}
+
+/* Returns true if the bin's source is named like the NAME.dlq of a source with this bin_source_hash(). */
+bool bin_is_of_dlq(const struct queue *bin, uint64_t owner_hash);
+
 /* Returns a hash of the name of a bin's source, by which a restore finds its bins. */
 uint64_t bin_source_hash(const struct queue *bin);
 
@@ -118,6 +131,9 @@ void trash_init(struct state *s);
 /* Allocates a bin that has no pins and is in no index. Copies `fields` up to the source's name. */
 struct queue *
 bin_new(struct state *s, uint64_t number, const struct bin *fields, struct slice source_name);
+
+/* Frees queue.bin, which may be NULL. */
+void bin_free(struct bin *bin);
 
 /* Inserts a bin into the indexes of the trash, or removes it if it is marked as deleted. */
 void trash_index_bin(struct state *s, struct queue *bin);
@@ -138,7 +154,8 @@ struct queue *trash_bin_for_segment(struct state *s,
                                     const struct backlog_segment *g,
                                     enum trash_cause cause);
 
-/* Moves the messages of a queue that is about to be deleted to the trash, if it accepts them. */
+/* Moves the messages and the definition of a queue that is about to be deleted to the trash, if it
+ * accepts them. */
 void trash_take_queue(struct state *s, struct queue *q, enum trash_cause cause);
 
 /* Applies a BIN_CREATE record, which creates the bin of trash_exchange_bin(). */

@@ -3,12 +3,14 @@
 #ifndef HF_QUEUE_TRASH_FIELDS_H
 #define HF_QUEUE_TRASH_FIELDS_H
 
-#include <stdint.h>
+#include "base/bytes.h"
 
-#define TRASH_SINCE        2 /* The format version that introduced the trash. */
+#define TRASH_SINCE             2 /* The format version that introduced the trash. */
 /* The format version that introduced struct trash_status, a bin's orderer and TRASH_BINS_MAX. */
-#define TRASH_STATUS_SINCE 3
-#define TRASH_KEEP_DAYS    7 /* For how long a message can be restored. */
+#define TRASH_STATUS_SINCE      3
+/* From this format version on, bins have definitions, and dead letters are restored as such. */
+#define TRASH_DEFINITIONS_SINCE 3
+#define TRASH_KEEP_DAYS         7 /* For how long a message can be restored. */
 
 /* Why the messages of a bin have left their queue. Records and snapshots store these numbers. */
 enum trash_cause {
@@ -26,12 +28,13 @@ enum trash_cause {
 };
 
 /* For how long after its creation a bin receives messages, depending on its cause. */
-#define BIN_RULE_PERIOD_MS   (UINT64_C(24) * 3600 * 1000)
-#define BIN_BULK_PERIOD_MS   (UINT64_C(60) * 1000)
+#define BIN_RULE_PERIOD_MS       (UINT64_C(24) * 3600 * 1000)
+#define BIN_BULK_PERIOD_MS       (UINT64_C(60) * 1000)
 /* The most memory cost that a bin of a rule may have, apart from its adopted segments. */
-#define BIN_RULE_MAX_BYTES   (UINT64_C(256) << 20)
-#define TRASH_BINS_MAX       4000
-#define TRASH_BINS_EARLY_MAX 2000 /* The limit before TRASH_STATUS_SINCE. */
+#define BIN_RULE_MAX_BYTES       (UINT64_C(256) << 20)
+#define TRASH_BINS_MAX           4000
+#define TRASH_BINS_EARLY_MAX     2000 /* The limit before TRASH_STATUS_SINCE. */
+#define BIN_DEFINITION_MAX_BYTES (8u << 20)
 
 /* The leader's decisions about the trash as a whole. A TRASH_STATUS record replaces them. */
 struct trash_status {
@@ -39,6 +42,13 @@ struct trash_status {
     uint32_t orderer;
     uint64_t unreported;  /* The evicted messages that no audit event has counted yet. */
     uint64_t reported_ms; /* The time of the last such event, or 0. */
+};
+
+/* The fields of BIN_EDIT (queue/trash/definition.h). */
+struct record_bin_edit {
+    /* The queue that a restore has just created, or 0. Its parts of the kind PART_QUEUE are removed. */
+    uint64_t restored_to;
+    struct slice removed; /* The positions of other parts to remove, as ascending u32 values. */
 };
 
 #endif

@@ -7,6 +7,7 @@
 #include "queue/record/record_check.h"
 #include "queue/record/record_codec.h"
 #include "queue/snapshot/digest.h"
+#include "queue/trash/definition.h"
 
 /* The contents of a SNAPSHOT_BIN frame. */
 struct stored_bin {
@@ -15,6 +16,7 @@ struct stored_bin {
     uint64_t next_order;
     struct ledger ledger;
     struct slice source_name;
+    struct slice definition;
 };
 
 static CODEC_INLINE void
@@ -28,6 +30,9 @@ code_bin(struct record_codec c, struct stored_bin *stored, struct bin *fields)
     CODE_U8(c, fields->cause);
     code_bool(c, &fields->is_dead);
     CODE_SINCE(c, TRASH_STATUS_SINCE, CODE_U32, fields->orderer);
+    CODE_SINCE(c, TRASH_DEFINITIONS_SINCE, CODE_VARINT, fields->restored_to);
+    if (CODE_HAS(c, TRASH_DEFINITIONS_SINCE, stored->definition.size > 0))
+        CODE_SLICE(c, stored->definition, CODE_VARINT);
     CODE_VARINT(c, stored->ledger.entered);
     CODE_WITH(c, ledger_removed_put, ledger_removed_get, stored->ledger.removed);
     code_rest(c, &stored->source_name);
@@ -37,7 +42,9 @@ static void
 put_bin(struct bytes *out, const struct queue *bin, uint64_t next_order)
 {
     struct stored_bin stored = {bin->number, bin->created_ms, next_order, bin->ledger,
-                                slice_from_text(bin->bin->source_name)};
+                                .source_name = slice_from_text(bin->bin->source_name)};
+    if (bin_has_definition(bin))
+        stored.definition = blob_slice(bin->bin->definition);
     code_bin(ENCODER(out), &stored, bin->bin);
 }
 
@@ -66,8 +73,12 @@ snapshot_bin_get(struct state *s, struct reader *r, uint64_t *digest)
         s->trash.bins.count >= TRASH_BINS_MAX || stored.created_ms >= RECORD_TIME_LIMIT ||
         stored.next_order > 2 * RECORD_NUMBER_LIMIT || fields.source >= s->next_queue ||
         fields.source_created_ms >= RECORD_TIME_LIMIT || fields.cause == TRASH_FINAL ||
-        fields.cause >= TRASH_CAUSES || !record_is_bin_source(stored.source_name))
+        fields.cause >= TRASH_CAUSES || !record_is_bin_source(stored.source_name) ||
+        fields.restored_to >= s->next_queue ||
+        !definition_is_valid(stored.definition, &fields, stored.source_name))
         return ST_CORRUPT;
+    if (stored.definition.size > 0)
+        fields.definition = blob_copy(stored.definition);
     struct queue *bin = bin_new(s, stored.number, &fields, stored.source_name);
     bin->created_ms = bin->changed_ms = stored.created_ms;
     bin->next_order = stored.next_order;

@@ -449,6 +449,9 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
         return fit_reschedule(q, &record->message);
     case RECORD_JOBS_DELETE:
         return true;
+    case RECORD_BIN_EDIT:
+        record->bin_edit.restored_to %= fit->state->next_queue;
+        return true;
     case RECORD_DEDUPS_FORGET:
         record->count %= (uint32_t)q->dedups.count + 1;
         return record->count > 0;
