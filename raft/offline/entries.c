@@ -61,10 +61,13 @@ scan(struct disk_entries *entries, struct disk_error *e)
     entries->info = (struct disk_entries_info){
         .history = d->meta.history,
         .snapshot_index = snapshot->index,
+        .snapshot_term = snapshot->term,
         .first_index = d->first,
         .last_index = d->last,
         .members = s.members.newest,
+        .node_id = d->node_id,
     };
+    memcpy(entries->info.cluster_id, d->meta.cluster_id, DISK_CLUSTER_ID_BYTES);
     disk_scan_fini(&s);
     return st;
 }

@@ -12,6 +12,7 @@ struct disk_entries;
 /* The log that the node would find at its next start. */
 struct disk_entries_info {
     uint64_t snapshot_index; /* The snapshot's index, or 0 if there is no snapshot. */
+    uint64_t snapshot_term;
     /* The index of the log's first entry. It can be at or below snapshot_index, because
      * the log retains some entries that the snapshot covers. */
     uint64_t first_index;
@@ -19,6 +20,8 @@ struct disk_entries_info {
     /* The newest configuration in the log or the snapshot. */
     struct rlog_members members;
     struct history_id history;
+    uint64_t node_id; /* The owner of the directory. */
+    uint8_t cluster_id[DISK_CLUSTER_ID_BYTES];
 };
 
 /* Locks the data directory and scans its log without changing it.

@@ -7,6 +7,7 @@
 #include "offline/check_user.h"
 #include "offline/data_archive.h"
 #include "offline/data_backlog.h"
+#include "offline/data_state.h"
 #include "offline/log_trial.h"
 #include "queue/record/salvage.h"
 #include "raft/offline/check.h"
@@ -203,7 +204,6 @@ data_check(const struct data_options *options)
         data_check_backlog(&(struct backlog_check){.dir = options->dir,
                                                    .snapshot_index = v.snapshot_index,
                                                    .entries = v.status == ST_OK ? entries : NULL,
-                                                   .reads_files = true,
                                                    .found_cb = found_cb,
                                                    .ctx = &l});
     disk_entries_close(entries);
@@ -337,6 +337,22 @@ check_plan(const struct data_options *o, const struct disk_repair *m)
     return m->by_others || !m->is_possible ? EXIT_FAILED : -1;
 }
 
+/* If the data cannot be loaded, the node reports that when it starts. */
+static void
+report_missing_files(const struct disk_options *disk)
+{
+    struct data_state data;
+    struct disk_error error;
+    struct bytes text = {};
+    if (data_state_load(&data, disk, &error) == ST_OK)
+        (void)data_files_list_missing(&data.files, data.state, &text);
+    if (text.size > 0)
+        (void)fprintf(stderr, "This node lacks the files of these messages:\n%.*s", (int)text.size,
+                      (const char *)text.data);
+    bytes_fini(&text);
+    data_state_fini(&data);
+}
+
 int
 data_repair(const struct data_options *options)
 {
@@ -368,7 +384,7 @@ data_repair(const struct data_options *options)
          * applied the discarded entries. The repaired state needs those files again, so
          * report any that are missing. */
         code = data_preserve_backlog(options->dir, quarantine) ? EXIT_DONE : EXIT_FAILED;
-        (void)data_report_missing_backlog(&disk);
+        report_missing_files(&disk);
     }
     report_json(options, &m, quarantine, is_done);
     return code;

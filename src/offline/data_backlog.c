@@ -72,13 +72,9 @@ check_files(const struct backlog_check *check,
         const struct listed_segment *s = &listing->segments[i];
         const struct backlog_segment *g = backlog_find_file(state, s->name.queue, s->name.id);
         const struct queue *q = g == NULL ? NULL : state_queue(state, g->queue);
-        if (g == NULL || (q->bin != NULL && check->ignores_trash) ||
-            (check->entries == NULL && data_segment_is_absent(&files, s)))
+        if (g == NULL || (check->entries == NULL && data_segment_is_absent(&files, s)))
             continue;
-        const char *fault = NULL;
-        if (check->reads_files || files.size(files.ctx, s->name) < s->size_bytes ||
-            files.is_incomplete(files.ctx, s->name))
-            fault = data_segment_fault(&files, s);
+        const char *fault = data_segment_fault(&files, s);
         if (fault == NULL) {
             intact++;
             continue;
@@ -122,43 +118,6 @@ data_check_backlog(const struct backlog_check *check)
     store_listing_fini(&listing);
     state_free(state);
     return damaged;
-}
-
-static void
-print_cb(void *ctx, const struct disk_finding *f)
-{
-    (void)ctx;
-    if (f->is_damaged)
-        (void)fprintf(stderr, "%s: %s\n", f->file, f->detail);
-}
-
-uint32_t
-data_report_missing_backlog(const struct disk_options *disk)
-{
-    struct disk_entries *entries = NULL;
-    struct disk_error error;
-    struct log_trial trial;
-    /* If the log cannot be opened, the caller reports the error when it opens the data
-     * directory. */
-    if (disk_entries_open(disk, false, &entries, &error) != ST_OK)
-        return 0;
-    bool is_applicable = log_trial_run(&trial, disk->dir, entries, false, &error) == ST_OK &&
-                         trial.failure_count == 0;
-    log_trial_fini(&trial);
-    uint32_t missing = data_check_backlog(
-        &(struct backlog_check){.dir = disk->dir,
-                                .snapshot_index = disk_entries_info(entries)->snapshot_index,
-                                .entries = is_applicable ? entries : NULL,
-                                .ignores_trash = true,
-                                .found_cb = print_cb});
-    disk_entries_close(entries);
-    if (missing > 0)
-        (void)fprintf(stderr,
-                      "This node lacks the %u backlog files above. Their queues stop at those "
-                      "messages\nuntil you copy the files from another node's disk into "
-                      "%s/backlog,\nor give the messages up with 'holdfastctl backlog drop'.\n\n",
-                      missing, disk->dir);
-    return missing;
 }
 
 static bool

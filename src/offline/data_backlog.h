@@ -15,8 +15,6 @@ struct backlog_check {
      * applied (offline/log_trial.h). Without the log, the check does not report missing
      * files, because a log record may have removed their segments. */
     struct disk_entries *entries;
-    bool reads_files; /* If false, only the sizes of the files are checked. */
-    bool ignores_trash;
     void (*found_cb)(void *ctx, const struct disk_finding *finding);
     void *ctx;
 };
@@ -26,11 +24,6 @@ struct backlog_check {
  *
  * This function loads the snapshot, so it needs as much memory as a running node. */
 uint32_t data_check_backlog(const struct backlog_check *check);
-
-/* Prints the backlog files that are missing from a data directory to stderr, with their queues
- * and message counts. Returns their number. The directory must not be open. Forks, so the process
- * must have only one thread. */
-uint32_t data_report_missing_backlog(const struct disk_options *disk);
 
 /* Creates a hard link to each backlog file in the subdirectory backlog/ of a quarantine directory,
  * so that the quarantined log and snapshots keep their segments. Prints an error and returns false

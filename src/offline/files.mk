@@ -8,6 +8,7 @@ src_offline_liboffline_a_SOURCES = \
 	src/offline/data_archive.c src/offline/data_archive.h \
 	src/offline/data_backlog.c src/offline/data_backlog.h \
 	src/offline/data_skip.c \
+	src/offline/data_state.c src/offline/data_state.h \
 	src/offline/init.c src/offline/init.h \
 	src/offline/join.c src/offline/join.h \
 	src/offline/log_trial.c src/offline/log_trial.h \

@@ -5,6 +5,7 @@
 #define HF_OFFLINE_RECOVER_H
 
 #include "offline/data.h"
+#include "queue/history_events.h"
 
 /* Makes a stopped node the only member of its cluster. First prints the node's log
  * position and the possible losses to stderr, and prompts for confirmation.
@@ -13,5 +14,11 @@
  * it failed or is impossible, 2 if it was not confirmed, 4 if there is no data, and 5
  * if a running node has the data directory open. */
 int recover(const struct data_options *options);
+
+/* Makes a standby the only member, after its process has closed the node. `point` is what the
+ * operator has confirmed. Logs the result, and changes nothing if the log no longer ends there. */
+void recover_standby(const struct config *c,
+                     const struct recovery_point *point,
+                     const struct actor *actor);
 
 #endif

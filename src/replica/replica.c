@@ -10,6 +10,7 @@
 #include "base/minmax.h"
 #include "broker/core/work.h"
 #include "broker/jobs/schedules.h"
+#include "queue/history_events.h"
 #include "queue/record/format_version.h"
 #include "queue/undo.h"
 #include "replica/internal.h"
@@ -114,13 +115,16 @@ try_epoch(struct replica *r)
         return;
     record.history = history_proposal(r);
     cluster_clock_restore_offset(&r->time, r->state->time_offset.ms);
-    entry_begin(&entry, r->state->format_version,
-                cluster_clock_lead(&r->time, r->term, r->state->timestamp_ms + 1, r->now_ms));
+    uint64_t time_ms = cluster_clock_lead(&r->time, r->term, r->state->timestamp_ms + 1, r->now_ms);
+    entry_begin(&entry, r->state->format_version, time_ms);
     /* Every release replays a log from the same empty state, so a new cluster raises its version. */
     if (r->state->epoch_leader == 0 && r->state->format_version < FORMAT_VERSION_CURRENT)
         entry_add(&entry, &(struct record){.type = RECORD_FORMAT_VERSION,
                                            .format_version = FORMAT_VERSION_CURRENT});
     entry_add(&entry, &record);
+    /* Only a restored state has had a leader, but has no history id. */
+    if (record.history != 0 && r->state->epoch_leader != 0)
+        history_add_restore(&entry, r->state, time_ms);
     struct blob *payload = blob_copy(slice_of(entry.data, entry.size));
     bytes_fini(&entry);
     r->leader_change.previous = r->state->epoch_leader;

@@ -141,22 +141,30 @@ fits(const struct broker *b, const struct event_query *query, const struct recor
            (name.size == 0 || is_named(f->name, name) || is_named(f->topic_name, name));
 }
 
-/* Writes what a reader needs to detect a gap or a restore. The page has examined `scanned` events. */
+/* Writes what a reader needs to detect a gap or a restore. The page has examined the events up to
+ * `last`. The numbers that a jump has skipped do not count as evicted. */
 static void
 put_continuity(struct json_writer *w,
                const struct state *s,
                uint64_t after,
-               const struct stored_event *last,
-               uint64_t scanned)
+               const struct stored_event *last)
 {
     const struct stored_event *start = after == 0 ? NULL : events_after(s, after - 1);
+    uint64_t evicted = 0;
     if (start != NULL && start->number == after)
         json_put_u64(w, "after_ms", start->fields.at_ms);
+    else if (start != NULL && events_is_jump(&start->fields))
+        json_put_bool(w, "restored", true);
     if (last == NULL)
         return;
     json_put_u64(w, "last_ms", last->fields.at_ms);
-    if (excess_u64(last->number, after) > scanned)
-        json_put_u64(w, "evicted", last->number - after - scanned);
+    for (const struct stored_event *e = events_after(s, after);
+         e != NULL && e->number <= last->number; e = events_next(e)) {
+        evicted += events_is_jump(&e->fields) ? 0 : e->number - after - 1;
+        after = e->number;
+    }
+    if (evicted > 0)
+        json_put_u64(w, "evicted", evicted);
 }
 
 bool
@@ -170,9 +178,8 @@ broker_read_events(const struct broker *b,
     const struct stored_event *last = events_newest(b->state);
     size_t full_size = w->out->size + EVENTS_PAGE_BYTES;
     uint32_t count = 0;
-    uint32_t scanned = 0;
     json_array_begin(w, "events");
-    for (; e != NULL && scanned < PAGE_SCANNED; scanned++) {
+    for (uint32_t scanned = 0; e != NULL && scanned < PAGE_SCANNED; scanned++) {
         work_charge(b, WORK_VISIT_STEPS);
         enum sight sight = fits(b, query, &e->fields) ? sight_of(viewer, &e->fields) : SEES_NOTHING;
         if (sight != SEES_NOTHING) {
@@ -186,7 +193,7 @@ broker_read_events(const struct broker *b,
     json_array_end(w);
     json_put_u64(w, "last", last == NULL ? 0 : last->number);
     json_put_bool(w, "more", e != NULL);
-    put_continuity(w, b->state, query->after, last, scanned);
+    put_continuity(w, b->state, query->after, last);
     return e != NULL;
 }
 

@@ -438,7 +438,7 @@ describe("one node", () => {
     await hook.take(/The cluster evicted \d+ events before they could be read/);
   });
 
-  test("it continues in a restored cluster that has reused its position", async () => {
+  test("it continues in a restored cluster that has lost its position", async () => {
     const hook = await webhook();
     ctl("backup", path("backup"), "--yes");
     const first = await watch(hook.env);

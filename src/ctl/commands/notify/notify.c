@@ -46,7 +46,7 @@
 #define PAGES_MAX    1000 /* The pages of one poll. They hold more events than a cluster stores. */
 #define FILE_MAX_BYTES (64u << 20)
 
-/* The number and the time of an event. A restored cluster can reuse a number, but not the pair. */
+/* The number and the time of an event. Another cluster can have the number, but not the pair. */
 struct position {
     bool is_known; /* False until the first poll, which starts after the newest event. */
     uint64_t number;
@@ -172,6 +172,8 @@ take_page(struct destination *d, const struct json_object *page)
         d->read.number = 0;
         return true;
     }
+    if (reply_bool(page, "restored") && d->from_ms == 0)
+        add_own_event(&d->notices, "notify.restored", 0);
     if (reply_u64(page, "evicted") > 0 && d->from_ms == 0)
         add_own_event(&d->notices, "notify.gap", reply_u64(page, "evicted"));
     for (struct slice event; rest.size > 0 && reply_next(&rest, &event);)

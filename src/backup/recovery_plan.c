@@ -1,0 +1,70 @@
+/* Words the question of `cluster recover`. */
+#include "backup/recovery_plan.h"
+
+#include "base/text/calendar.h"
+
+#include <dirent.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define COMPLETE_PREFIX "complete-"
+
+static int
+is_complete_copy(const struct dirent *entry)
+{
+    return strncmp(entry->d_name, COMPLETE_PREFIX, strlen(COMPLETE_PREFIX)) == 0;
+}
+
+/* Names the newest complete copy that a standby has kept in `dir`, if there is one. */
+static void
+put_complete_copy(const char *dir, struct bytes *out)
+{
+    struct dirent **entries = nullptr;
+    int count = scandir(dir, &entries, is_complete_copy, alphasort);
+    if (count > 0)
+        bytes_printf(out,
+                     "Its last complete copy stays in %s/%s, from which 'holdfastctl data backup' "
+                     "rescues the older messages.\n",
+                     dir, entries[count - 1]->d_name);
+    for (int i = 0; i < count; i++)
+        free(entries[i]);
+    free(entries);
+}
+
+void
+recovery_plan_describe(struct recovery_plan *plan,
+                       const struct data_files *files,
+                       const struct state *s,
+                       const char *subject,
+                       struct bytes *out)
+{
+    struct bytes lines = {};
+    plan->missing = data_files_list_missing(files, s, &lines);
+    bytes_printf(out, lines.size == 0 ? "This %s is complete as of " : "This %s has the log up to ",
+                 subject);
+    calendar_put(out, plan->point.time_ms);
+    if (lines.size == 0) {
+        bytes_put_text(out, ". ");
+    } else {
+        bytes_put_text(out, ", but it lacks the files of these messages:\n");
+        bytes_put(out, lines.data, lines.size);
+        put_complete_copy(files->dir, out);
+    }
+    bytes_put_text(out, "Later changes will be lost.");
+    bytes_fini(&lines);
+}
+
+void
+recovery_plan_put_json(const struct recovery_plan *plan, struct json_writer *w)
+{
+    struct bytes time = {};
+    calendar_put(&time, plan->point.time_ms);
+    bytes_put_u8(&time, 0);
+    json_put_u64(w, "last_index", plan->point.index);
+    json_put_string(w, "complete_as_of", (const char *)time.data);
+    json_put_u64(w, "complete_as_of_ms", plan->point.time_ms);
+    json_put_u64(w, "missing_segments", plan->missing.segments[STORE_BACKLOG]);
+    json_put_u64(w, "missing_archive_segments", plan->missing.segments[STORE_ARCHIVE]);
+    json_put_u64(w, "missing_messages", plan->missing.messages);
+    bytes_fini(&time);
+}
