@@ -92,6 +92,11 @@ create_directory(const struct backup_options *o, struct loaded_backup *l, uint8_
         return backup_fail(o, st == ST_EXISTS ? EXIT_EXISTS : EXIT_FAILED, "%s", p.error.text);
     /* The state knows only earlier backups, but this one has just proved to be good. */
     l->state->backup.last_ms = l->state->timestamp_ms;
+    /* A new cluster has no older members. The backup id covers the version, so nodes that different
+     * releases have restored refuse each other. */
+    const struct record raise = {.type = RECORD_FORMAT_VERSION,
+                                 .format_version = FORMAT_VERSION_CURRENT};
+    state_apply_record(l->state, &raise, l->state->timestamp_ms);
     begin_backup_id(&p, &target);
     int code = backup_restore_segments(o, l);
     if (code == 0)

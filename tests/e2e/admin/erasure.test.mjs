@@ -111,12 +111,9 @@ test("an erased job's id leads to a later job, but not to an earlier one", async
   await t.refused(EXIT.notFound, /erased/, "job show jobs erased");
 });
 
-for (const version of [2, 1])
+for (const version of [3, 1])
   test(`a backup in format version ${version} has only the remaining messages`, { timeout: 240000 }, async () => {
-    if (version === 1) {
-      t.restore(join(root, "tests/fixtures/a4eb0e1b2/backup"));
-      await t.start();
-    }
+    if (version === 1) await t.startInFirstVersion();
     assert.equal((await t.json("cluster format-version")).format_version, version);
     // The delayed messages of an ordered queue are in segments that have a key table.
     const queues = { plain: ["key-mode=none", {}], later: ["key-mode=ordered", { delay: 3600 }] };

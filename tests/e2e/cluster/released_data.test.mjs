@@ -201,6 +201,8 @@ for (const name of names) {
     reset(single, "0123456789abcdef".repeat(4));
     printed("restore", file("backup"), "--config", pathOf(1, "holdfast.conf"));
     cluster.run("start", "1");
+    const { format_version: version, max_format_version: highest } = cluster.ctl(1, "cluster", "format-version");
+    assert.equal(version, highest);
     await checkContents(expected);
     // This queue has settings from the configuration file that are below the range for clients.
     cluster.ctl(1, "queue", "restore", "log-states", file("backup"), "--as", "copy");

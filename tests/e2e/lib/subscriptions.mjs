@@ -1,13 +1,13 @@
 // The shared helpers of the topic tests: holdfastctl commands, and clients of any queue, topic or subscription.
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
+import { execFile, execFileSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
 import { Api } from "./api.mjs";
-import { Client, Cluster, printed, program, until } from "./harness.mjs";
+import { Client, Cluster, printed, program, root, until } from "./harness.mjs";
 
 /** A time that is earlier than every message of a test. */
 export const EARLY = new Date(Date.now() - 3600000).toISOString();
@@ -32,19 +32,44 @@ export class Topics {
     return t;
   }
 
-  /** Stops the cluster, and replaces it with one that is restored from a backup. */
-  restore(file) {
+  /** Stops the cluster, and replaces each node's token and data. `fill` creates the data directory. */
+  #replace(token, fill) {
     this.cluster.run("down");
-    const token = `cluster-token = restored-${randomUUID()}`;
     for (const { id } of this.cluster.info.nodes) {
       const [config, log, data] = ["holdfast.conf", "log", "data"].map((name) =>
         join(this.cluster.dir, `node${id}`, name),
       );
-      writeFileSync(config, readFileSync(config, "utf8").replace(/^cluster-token = .*/m, token));
+      writeFileSync(config, readFileSync(config, "utf8").replace(/^cluster-token = .*/m, `cluster-token = ${token}`));
       writeFileSync(log, "");
       rmSync(data, { recursive: true });
+      fill({ id, config, data });
+    }
+  }
+
+  /** Stops the cluster, and replaces it with one that is restored from a backup. */
+  restore(file) {
+    this.#replace(`restored-${randomUUID()}`, ({ config, data }) => {
       printed("restore", file, "--config", config);
       assert.ok(JSON.parse(printed("--json", "data", "check", data)).ok);
+    });
+  }
+
+  /** Replaces the cluster with a running one of format version 1. A restore would raise the version, so the first node
+   * gets the data directory of a release, and the others join it. */
+  async startInFirstVersion() {
+    const fixture = (name) => join(root, "tests/fixtures/a4eb0e1b2", name);
+    let members;
+    this.#replace(JSON.parse(readFileSync(fixture("expected.json"), "utf8")).cluster_token, ({ id, config, data }) => {
+      members = readFileSync(config, "utf8").match(/^initial-cluster = (.*)/m)[1];
+      if (id > 1) printed("cluster", "join", "--config", config);
+      else execFileSync("tar", ["-xzf", fixture("data.tar.gz"), "--no-same-owner", "--touch", "-C", dirname(data)]);
+    });
+    await this.cluster.command("start", "1");
+    this.node = 0;
+    for (const [id, address] of members.split(",").map((member) => member.split("="))) {
+      const started = id === "1" ? null : this.cluster.command("start", id);
+      await until(() => this.json(`cluster add ${id} ${address}`));
+      await started;
     }
   }
 

@@ -1,13 +1,12 @@
 // Tests what can be done to a job in flight: a replacement, a cancellation, and a snooze that holds its queue. Requests
 // go to a follower.
 import assert from "node:assert/strict";
-import { join } from "node:path";
 import { after, before, test } from "node:test";
 import * as amqp091 from "../amqp091/support.mjs";
 import { Connection } from "../lib/amqp.mjs";
 import { Api } from "../lib/api.mjs";
 import { publish } from "../lib/batch.mjs";
-import { root, until } from "../lib/harness.mjs";
+import { until } from "../lib/harness.mjs";
 import { scrape, value } from "../lib/monitoring.mjs";
 import { HttpConnection, sqsRequest } from "../lib/sqs_smq.mjs";
 import { Topics } from "../lib/subscriptions.mjs";
@@ -178,8 +177,7 @@ test("a hold lasts at most an hour, is never shortened, and is shown as a rate l
 
 // This test replaces the cluster, so it must be the last one.
 test("in format version 1, each option works or reports that it needs the next version", async () => {
-  t.restore(join(root, "tests/fixtures/a4eb0e1b2/backup"));
-  await t.start();
+  await t.startInFirstVersion();
   t.node = (t.node + 1) % 3;
   assert.equal((await t.json("cluster format-version")).format_version, 1);
   const { consumer, id } = await startJob("first-format");
