@@ -890,8 +890,8 @@ plan_restore(const struct broker *b,
              struct queue_task *task)
 {
     const char *source = spec->bin->bin->source_name;
-    task->restore =
-        (struct task_restore){spec->bin->number, spec->last_bin, bin_source_hash(spec->bin)};
+    task->restore = (struct task_restore){spec->bin->number, spec->last_bin,
+                                          bin_source_hash(spec->bin), .orderer = spec->orderer};
     task->total = count_in_bins(b->state, &task->restore, spec->bin->number);
     if (spec->max != 0 && spec->max < task->total)
         task->total = spec->max;

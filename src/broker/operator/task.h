@@ -31,6 +31,7 @@ struct task_spec {
     const struct queue *topic;
     /* For TASK_RESTORE, the oldest bin, and the number of the last bin of the same source to empty. */
     const struct queue *bin;
+    uint32_t orderer; /* See struct task_restore. */
     uint64_t last_bin;
     struct slice key; /* A message key filter of at most LIMIT_KEY_BYTES. */
     /* For TASK_REDRIVE, a bit mask of enum dead_reason. 0 matches any reason. */

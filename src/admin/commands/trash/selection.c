@@ -29,14 +29,57 @@ name_sources(struct slice host, struct slice typed, struct bin_selection *s)
     }
 }
 
+/* The rule for a subscription covers its NAME.dlq only while that queue exists. */
 bool
-command_select_bins(struct command *command,
-                    uint8_t permissions,
-                    struct bin_selection *ret_selection)
+caller_manages_source(const struct command *command, const char *source)
+{
+    char owner[STORED_NAME_BYTES + 1];
+    size_t size = excess_u64(strlen(source), strlen(SUBSCRIPTION_DLQ_SUFFIX));
+    if (caller_has(command, ACCESS_TO_SET, source))
+        return true;
+    (void)snprintf(owner, sizeof owner, "%.*s", (int)size, source);
+    return size > 0 && strcmp(source + size, SUBSCRIPTION_DLQ_SUFFIX) == 0 &&
+           state_queue_by_name(command_state(command), slice_from_text(source)) == NULL &&
+           caller_has(command, ACCESS_TO_SET, owner);
+}
+
+/* No other key ever gets the number of a deleted one. */
+bool
+caller_has_ordered(const struct command *command, const struct queue *bin)
+{
+    return command->caller != NULL && bin->bin->orderer == command->caller->number &&
+           caller_manages_source(command, bin->bin->source_name);
+}
+
+/* Returns false, with the same effects as command_select_bins(), unless the caller may use all bins in
+ * `scope` or has some of its own there. */
+static bool
+admit_caller(struct command *command, const char *scope, struct bin_selection *s)
+{
+    if (caller_has(command, s->permissions, scope))
+        return caller_require(command, s->permissions, scope);
+    s->orderer = command->caller->number;
+    if (s->admits_ordered &&
+        (selected_bin_from(command, s, 0) != NULL ||
+         (s->permissions == ACCESS_TO_SEE && caller_manages_source(command, s->sources[0]))))
+        return true;
+    command_refuse(
+        command, FAILURE_DENIED, "the command requires the %s permission on all queues of %s%s",
+        s->permissions == ACCESS_TO_SEE ? "monitor" : "manage",
+        strcmp(scope, ALL_NAMES) == 0 ? "the cluster" : "the virtual host",
+        s->admits_ordered ? ", except for a bin of this key's own purge or deletion" : "");
+    return false;
+}
+
+bool
+command_select_bins(struct command *command, enum bin_use use, struct bin_selection *ret_selection)
 {
     const struct options *o = &command->options;
     char any_bin[STORED_NAME_BYTES + 1];
-    *ret_selection = (struct bin_selection){.last = UINT64_MAX, .permissions = permissions};
+    *ret_selection =
+        (struct bin_selection){.last = UINT64_MAX,
+                               .permissions = use == BINS_TO_LIST ? ACCESS_TO_SEE : ACCESS_MANAGE,
+                               .admits_ordered = use != BINS_TO_ERASE};
     if (o->queue != NULL)
         name_sources(command_host(command), slice_from_text(o->queue), ret_selection);
     (void)virtual_host_join(o->queue != NULL ? virtual_host_of(ret_selection->sources[0])
@@ -45,22 +88,15 @@ command_select_bins(struct command *command,
     const char *scope = o->bin != NULL                         ? o->bin
                         : o->queue != NULL || o->vhost != NULL ? any_bin
                                                                : ALL_NAMES;
-    /* A general list omits what the caller may not see, but an erasure must skip nothing silently. */
-    bool is_filtered = permissions == ACCESS_TO_SEE && o->queue == NULL;
-    if (!is_filtered && !caller_has(command, permissions, scope)) {
-        command_refuse(command, FAILURE_DENIED,
-                       "the command requires the %s permission on all queues of %s",
-                       permissions == ACCESS_TO_SEE ? "monitor" : "manage",
-                       strcmp(scope, ALL_NAMES) == 0 ? "the cluster" : "the virtual host");
-        return false;
+    if (o->bin != NULL) {
+        const struct queue *bin =
+            trash_bin_by_name(command_state(command), slice_from_text(o->bin));
+        ret_selection->first = ret_selection->last = bin == NULL ? 0 : bin->number;
     }
-    if (!is_filtered && !caller_require(command, permissions, scope))
+    /* A general list omits what the caller may not see, but an erasure must skip nothing silently. */
+    if ((use != BINS_TO_LIST || o->queue != NULL) && !admit_caller(command, scope, ret_selection))
         return false;
-    if (o->bin == NULL)
-        return true;
-    const struct queue *bin = trash_bin_by_name(command_state(command), slice_from_text(o->bin));
-    ret_selection->first = ret_selection->last = bin == NULL ? 0 : bin->number;
-    if (selected_bin_from(command, ret_selection, 0) != NULL)
+    if (o->bin == NULL || selected_bin_from(command, ret_selection, 0) != NULL)
         return true;
     command_fail(command, EXIT_NOT_FOUND, "there is no bin '%s'%s%s: see 'trash list'", o->bin,
                  o->queue != NULL ? " of " : "", o->queue != NULL ? o->queue : "");
@@ -105,7 +141,8 @@ is_selected(const struct command *command, const struct bin_selection *s, const 
     return q->counts.messages > 0 &&
            (command->options.vhost == NULL ||
             slice_equal(virtual_host_of(q->name), command_host(command))) &&
-           (is_own || caller_has(command, s->permissions, q->name));
+           (is_own || (s->admits_ordered && caller_has_ordered(command, q)) ||
+            caller_has(command, s->permissions, q->name));
 }
 
 const struct queue *

@@ -14,16 +14,27 @@ struct bin_selection {
     /* The caller needs one of these on the bin, unless the source has one of the numbers in `own`. */
     uint8_t permissions;
     uint64_t own[2];
+    bool admits_ordered; /* If true, caller_has_ordered() can take the place of the permissions. */
+    uint32_t orderer;    /* The caller's key if it lacks the permissions, and otherwise 0. */
     /* If not 0, a mask of BULK_STATE values. The bins of sources[1] then count as dead. */
     uint8_t states;
 };
 
-/* Selects the bins that --bin, --queue and --vhost name and on which the caller has one of the
- * permissions. If a named bin does not exist, or a change would need further permissions, sends an
- * error reply, frees the command and returns false. */
+enum bin_use { BINS_TO_LIST, BINS_TO_RESTORE, BINS_TO_ERASE };
+
+/* Selects the bins that --bin, --queue and --vhost name and that the caller may use in this way. If a
+ * named bin does not exist, or a change would need further permissions, sends an error reply, frees the
+ * command and returns false. */
 bool command_select_bins(struct command *command,
-                         uint8_t permissions,
+                         enum bin_use use,
                          struct bin_selection *ret_selection) MUST_USE;
+
+/* Returns true if the caller may manage a source with this stored name, which need not exist. */
+bool caller_manages_source(const struct command *command, const char *source);
+
+/* Returns true if the caller's key has ordered the bin's purge or deletion, and may still manage its
+ * source. */
+bool caller_has_ordered(const struct command *command, const struct queue *bin);
 
 /* Returns the bins that a final purge of the messages of q in these states must search. */
 struct bin_selection bins_of_purge(const struct state *s, const struct queue *q, uint8_t states);

@@ -65,7 +65,7 @@ handle_trash_list(struct command *command)
         command_fail(command, EXIT_USAGE, "--after takes the \"next\" value of the previous page");
         return;
     }
-    if (!command_select_bins(command, ACCESS_TO_SEE, &bins))
+    if (!command_select_bins(command, BINS_TO_LIST, &bins))
         return;
     bins.first = BIN_FIRST_NUMBER + min_u64(command_integer(o->after), QUEUE_NUMBER_LIMIT);
     struct json_writer w = command_begin_json(command);
@@ -84,8 +84,8 @@ handle_trash_list(struct command *command)
     if (missing[0] != '\0')
         bytes_put_text(&command->text, missing);
     else if (page.rows == 0 && !caller_has(command, ACCESS_TO_SEE, ALL_NAMES))
-        bytes_put_text(&command->text, "this key sees no bins: only a rule for all queues of a "
-                                       "virtual host applies to its trash");
+        bytes_put_text(&command->text, "this key sees no bins: without a rule for all queues of a "
+                                       "virtual host, it sees only its own purges and deletions");
     else if (page.rows == 0)
         bytes_printf(&command->text, "the trash has no messages%s%s",
                      o->queue != NULL ? " of " : "", o->queue != NULL ? o->queue : "");
@@ -96,12 +96,12 @@ handle_trash_list(struct command *command)
 /* Creates the context, and reads the selection and --filter. On failure, sends an error reply, frees
  * the command and returns NULL. */
 static struct trash_context *
-context_new(struct command *command)
+context_new(struct command *command, enum bin_use use)
 {
     struct trash_context *context = mem_calloc(1, sizeof *context);
     command->context = context; /* The command frees the context. */
     context->search.bulk.states = BULK_STATE_WAITING;
-    return command_select_bins(command, ACCESS_MANAGE, &context->search.bins) &&
+    return command_select_bins(command, use, &context->search.bins) &&
                    command_read_bulk_filter(command, &context->search.bulk, &context->storage)
                ? context
                : NULL;
@@ -171,10 +171,22 @@ reply_dry_restore_cb(struct command *command)
     command_done(command);
 }
 
+/* A key needs no publish permission to undo its own purge or deletion. On failure, sends an error
+ * reply, frees the command and returns false. */
+static bool
+require_target(struct command *command, const struct bin_selection *bins, const char *name)
+{
+    bool is_own_undo = strcmp(name, bins->sources[0]) == 0;
+    SELECTED_BIN_FOREACH (bin, command, bins)
+        is_own_undo &= caller_has_ordered(command, bin);
+    return (is_own_undo || caller_require(command, ACCESS_PUBLISH, name)) &&
+           ((!is_own_undo && bins->orderer == 0) || caller_require(command, ACCESS_TO_SET, name));
+}
+
 /* Returns the queue that a restore of this bin fills. On failure, sends an error reply, frees the
  * command and returns NULL. */
 static const struct queue *
-find_target(struct command *command, const struct queue *bin)
+find_target(struct command *command, const struct bin_selection *bins, const struct queue *bin)
 {
     const char *name = command->options.to != NULL ? command->options.to : bin->bin->source_name;
     if (name_is_topic(slice_from_text(name))) {
@@ -182,7 +194,7 @@ find_target(struct command *command, const struct queue *bin)
                      name_plain_text(name));
         return NULL;
     }
-    if (!caller_require(command, ACCESS_PUBLISH, name))
+    if (!require_target(command, bins, name))
         return NULL;
     const struct queue *q = state_queue_by_name(command_state(command), slice_from_text(name));
     if (q != NULL)
@@ -205,6 +217,7 @@ start_restore(struct command *command,
         .credential = command->grant.credential,
         .rate = (uint32_t)o->rate,
         .bin = oldest,
+        .orderer = search->bins.orderer,
         .key = search->bulk.key,
         .max = (uint32_t)o->count,
         .match = search->bulk.match,
@@ -226,7 +239,7 @@ handle_trash_restore(struct command *command)
                      "specify either a queue with --all, or --bin: see 'trash list'");
         return;
     }
-    struct trash_context *context = context_new(command);
+    struct trash_context *context = context_new(command, BINS_TO_RESTORE);
     if (context == NULL)
         return;
     struct bin_selection *bins = &context->search.bins;
@@ -241,7 +254,7 @@ handle_trash_restore(struct command *command)
     }
     (void)snprintf(bins->sources[0], sizeof bins->sources[0], "%s", oldest->bin->source_name);
     bins->sources[1][0] = '\0';
-    const struct queue *target = find_target(command, oldest);
+    const struct queue *target = find_target(command, bins, oldest);
     if (target == NULL)
         return;
     list_mixed_causes(command, bins, context->causes);
@@ -336,7 +349,7 @@ handle_trash_delete(struct command *command)
         command_fail(command, EXIT_USAGE, "specify one of --all, --bin and --filter");
         return;
     }
-    struct trash_context *context = context_new(command);
+    struct trash_context *context = context_new(command, BINS_TO_ERASE);
     if (context == NULL || !fix_bins(command, context))
         return;
     if (o->filter == NULL) {
