@@ -34,6 +34,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/core/api_reply.c src/broker/core/api_reply.h \
 	src/broker/core/audit.c src/broker/core/audit.h \
 	src/broker/core/backup_status.c src/broker/core/backup_status.h \
+	src/broker/core/supported_version.c src/broker/core/supported_version.h \
 	src/broker/core/batch.c src/broker/core/batch.h \
 	src/broker/core/changes.c src/broker/core/changes.h \
 	src/broker/core/clock.c src/broker/core/clock.h \
@@ -144,6 +145,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/tenant/quota.c src/broker/tenant/quota.h \
 	src/broker/tenant/storage_quota.c src/broker/tenant/storage_quota.h \
 	src/broker/publish/unroutable.c src/broker/publish/unroutable.h \
+	src/broker/trash/eviction.c src/broker/trash/eviction.h \
 	src/broker/trash/trash_bounds.c src/broker/trash/trash_bounds.h \
 	src/broker/topic/archive.h \
 	src/broker/topic/archive_trim.c src/broker/topic/archive_trim.h \

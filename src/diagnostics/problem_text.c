@@ -229,6 +229,23 @@ backup_overdue(struct problem_text *s, const struct problem_subject *of)
                    "backups on purpose, run 'holdfastctl backup expect off'.");
 }
 
+static void
+format_version(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct cluster_sample *c = of->cluster;
+    bytes_printf(&s->text,
+                 "The cluster uses format version %u, although all members have supported version "
+                 "%u for %s.",
+                 c->format_version, c->supported_version,
+                 phrase_duration(sample_age_ms(c->supported_ms, of->now_ms)).text);
+    bytes_put_text(&s->cause, "The last step of an upgrade is missing, so the features of the "
+                              "newer version are off.");
+    bytes_printf(&s->next,
+                 "If you no longer need to downgrade, create a backup and run 'holdfastctl cluster "
+                 "format-version %u'.",
+                 c->supported_version);
+}
+
 /* Appends why the observing node has no link to the node, and what the operator should do. */
 static void
 explain_link(struct problem_text *s, const struct problem_subject *of)
@@ -724,6 +741,7 @@ problem_text_init(struct problem_text *s, enum problem_kind kind, const struct p
         [PROBLEM_NO_LEADER] = no_leader,
         [PROBLEM_TIME_SKEW] = time_skew,
         [PROBLEM_BACKUP] = backup_overdue,
+        [PROBLEM_FORMAT_VERSION] = format_version,
         [PROBLEM_TWO_VOTERS] = two_voters,
         [PROBLEM_LOGINS] = logins_failing,
         [PROBLEM_NODE_DOWN] = node_down,

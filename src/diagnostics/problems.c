@@ -101,6 +101,10 @@ problems_check_cluster(struct problems *p, const struct cluster_sample *f, uint6
     set(p, PROBLEM_TIME_SKEW, skew_severity((uint64_t)llabs(f->time_skew_ms)), now_ms);
     set(p, PROBLEM_BACKUP, backup_severity(f, now_ms), now_ms);
     set(p, PROBLEM_TWO_VOTERS, warn_if(f->is_serving && f->voters == 2), now_ms);
+    set(p, PROBLEM_FORMAT_VERSION,
+        warn_if(f->supported_version > f->format_version &&
+                sample_age_ms(f->supported_ms, now_ms) >= PROBLEM_FORMAT_VERSION_MS),
+        now_ms);
     /* One failure suffices, because a client such as a Celery worker exits after its first. */
     set(p, PROBLEM_LOGINS, warn_if(problems_count_failed_logins(f) > 0), now_ms);
 }

@@ -8,14 +8,16 @@
 
 #include "diagnostics/sample.h"
 
-#define PROBLEM_KEY_EXPIRY_MS  (UINT64_C(14) * 24 * 3600 * 1000)
+#define PROBLEM_KEY_EXPIRY_MS     (UINT64_C(14) * 24 * 3600 * 1000)
 /* A series of failed logins ends after this time without a failure. */
-#define PROBLEM_LOGINS_MS      (UINT64_C(5) * 60 * 1000)
+#define PROBLEM_LOGINS_MS         (UINT64_C(5) * 60 * 1000)
 /* Two measurements of how long a node has been down can differ by this much. */
-#define PROBLEM_DOWN_JITTER_MS 3000
-#define PROBLEM_SKEW_MS        2000
+#define PROBLEM_DOWN_JITTER_MS    3000
+/* For how long an upgraded cluster can keep its format version without a warning. */
+#define PROBLEM_FORMAT_VERSION_MS (UINT64_C(7) * 24 * 3600 * 1000)
+#define PROBLEM_SKEW_MS           2000
 /* The server cannot tell a hung handler from a long job, and ordinary jobs can take half an hour. */
-#define PROBLEM_STUCK_MS       (UINT64_C(60) * 60 * 1000)
+#define PROBLEM_STUCK_MS          (UINT64_C(60) * 60 * 1000)
 
 /* Problems of equal severity are displayed in the order of this list. */
 /* clang-format off */
@@ -25,6 +27,7 @@
     X(PROBLEM_TIME_SKEW, "time-skew") \
     X(PROBLEM_BACKUP, "backup-overdue") \
     X(PROBLEM_TWO_VOTERS, "two-voters") \
+    X(PROBLEM_FORMAT_VERSION, "format-version") \
     X(PROBLEM_NODE_DOWN, "node-down") \
     X(PROBLEM_POSSIBLE_LOSS, "possible-loss") \
     X(PROBLEM_NODE_EMPTY, "node-empty") \

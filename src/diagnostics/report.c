@@ -155,6 +155,7 @@ offer_all_problems(const struct report *r, struct ranking *ranking)
         of_cluster.severity[PROBLEM_OTHER_HISTORY] = SEVERITY_NONE;
         of_cluster.severity[PROBLEM_LOGINS] = SEVERITY_NONE;
         of_cluster.severity[PROBLEM_TWO_VOTERS] = SEVERITY_NONE;
+        of_cluster.severity[PROBLEM_FORMAT_VERSION] = SEVERITY_NONE;
     }
     offer_problems(ranking, &of_cluster, 0, 0);
     for (uint32_t i = 0; r->can_see_nodes && i < v->cluster.node_count; i++)

@@ -243,6 +243,10 @@ struct cluster_sample {
     int64_t time_skew_ms;
     uint64_t time_offset_ms; /* See state.time_offset.ms. */
     struct backup_status backup;
+    uint32_t format_version;
+    /* The highest format version that all members support, and since when. 0 if that is unknown. */
+    uint32_t supported_version;
+    uint64_t supported_ms;
     uint32_t voters;
     uint32_t voters_connected;
     /* On the leader, the connected voters that could not vote for a successor. Otherwise 0. */

@@ -659,6 +659,16 @@ audit_format_version(struct broker *b)
     finish(b, &d);
 }
 
+void
+audit_supported_version(struct broker *b, uint32_t version)
+{
+    struct draft d;
+    begin(b, &d, EVENT_FORMAT_VERSION, NULL);
+    json_put_u64(&d.w, "format_version", b->state->format_version);
+    json_put_u64(&d.w, "supported", version);
+    finish(b, &d);
+}
+
 /* --- Downloads and members --- */
 
 static void
@@ -781,6 +791,22 @@ audit_trash_delete(struct broker *b, const struct queue *bin, uint64_t count, ui
     struct draft d;
     begin_for_bin(b, &d, EVENT_TRASH_DELETE, bin, count);
     json_put_u64(&d.w, "others", others);
+    finish(b, &d);
+}
+
+void
+audit_eviction(struct broker *b, uint64_t count, const struct eviction *first)
+{
+    struct draft d;
+    begin(b, &d, EVENT_TRASH_EVICT, NULL);
+    json_put_u64(&d.w, "count", count);
+    if (first != NULL) {
+        d.fields.queue = first->source;
+        d.fields.name = slice_from_text(first->source_name);
+        json_put_string(&d.w, "bin", first->bin);
+        json_put_string(&d.w, "bound", first->bound);
+        json_put_u64(&d.w, "others", count - first->count);
+    }
     finish(b, &d);
 }
 

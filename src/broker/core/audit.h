@@ -10,6 +10,7 @@
 #include "queue/state.h"
 
 struct broker;
+struct eviction;
 struct leader_queue;
 
 struct subscription;
@@ -70,6 +71,8 @@ void audit_policy_effect(struct broker *b,
 
 /* Adds the event for a raised format version, after the change is applied. */
 void audit_format_version(struct broker *b);
+/* Adds the event of broker/core/supported_version.h. */
+void audit_supported_version(struct broker *b, uint32_t version);
 /* Adds the event for a new maximum age of backups, after the change is applied. */
 void audit_backup_expect(struct broker *b);
 /* Adds the event for a new queue or topic. */
@@ -126,6 +129,9 @@ void audit_schedule(struct broker *b,
 
 /* Records that an operator has deleted a bin and `others` further bins, with `count` messages in all. */
 void audit_trash_delete(struct broker *b, const struct queue *bin, uint64_t count, uint64_t others);
+
+/* Records that bounds have deleted `count` purged or deleted messages. `first` may be NULL. */
+void audit_eviction(struct broker *b, uint64_t count, const struct eviction *first);
 
 /* Adds the notification queue.ended if bins have unreported messages of ended queues, and the last
  * such notification is at least an hour old. */

@@ -564,6 +564,10 @@ bulk_execute(struct broker *b,
         result.last = *bulk->only;
     else if (!bulk->has_last)
         result.last = as_of_last_id(bulk->as_of, &range);
+    if (!is_dry && removal_of(lq->queue, bulk) == REMOVED_PURGED &&
+        lq->queue->counts.durable + range.queue->counts.durable + queue_lag(b->state, lq->queue) >
+            0)
+        trash_prepare(b, lq->queue, TRASH_PURGED);
     enum status status = run_step(b, &range, bulk, is_dry, &result);
     if (status != ST_OK)
         return status;

@@ -79,16 +79,16 @@ free_above(const struct broker *b, enum store_kind kind, uint64_t reserved_bytes
 
 /* The shares of both stores count the trash as free, so it must yield to both. */
 uint64_t
-disk_space_trash_max_bytes(const struct broker *b, uint64_t adopted_bytes)
+disk_space_trash_max_bytes(const struct broker *b, enum disks disks, int64_t freed_bytes)
 {
     uint64_t max_bytes = UINT64_MAX;
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++) {
         const struct disk_space *space = &b->disk.space[kind];
-        if (space->fullest_margin_bytes != 0)
+        int64_t free_bytes = disks == DISKS_OF_ALL ? space->fullest_free_bytes : space->free_bytes;
+        uint64_t margin = disks == DISKS_OF_ALL ? space->fullest_margin_bytes : space->margin_bytes;
+        if (margin != 0)
             max_bytes = min_u64(max_bytes,
-                                left_of(b, kind, space->fullest_free_bytes + (int64_t)adopted_bytes,
-                                        space->fullest_margin_bytes) /
-                                    TRASH_DIVISOR);
+                                left_of(b, kind, free_bytes + freed_bytes, margin) / TRASH_DIVISOR);
     }
     return max_bytes;
 }

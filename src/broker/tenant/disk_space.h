@@ -121,10 +121,12 @@ uint64_t disk_space_message_max_bytes(const struct broker *b);
  * that count as full, because the next snapshot shrinks by as much as the segments grow. */
 bool disk_space_allows_page_out(const struct broker *b);
 
-/* Returns how large the files of the trash may be after it has adopted adopted_bytes more, or
- * UINT64_MAX if the space is unknown. That is a quarter of the space above the margin that the fullest
- * member would have without the trash. */
-uint64_t disk_space_trash_max_bytes(const struct broker *b, uint64_t adopted_bytes);
+enum disks { DISKS_OF_MAJORITY, DISKS_OF_ALL };
+
+/* Returns how large the files of the trash may be after the queues and the log have given up
+ * freed_bytes, or UINT64_MAX if the space is unknown. That is a quarter of the space above the margin
+ * that each of these disks would have without the trash. */
+uint64_t disk_space_trash_max_bytes(const struct broker *b, enum disks disks, int64_t freed_bytes);
 
 /* Returns true if the statistics segments may grow. Together they may use as much space as remains
  * free above the margin. */

@@ -4,14 +4,19 @@
 #include "broker/backlog/page_records.h"
 #include "broker/core/audit.h"
 #include "broker/core/internal.h"
+#include "broker/lifecycle/grants.h"
+#include "queue/tenant/access.h"
 #include "queue/trash/definition.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #define STEP_MS                 20
-/* The manifest entries of the trash may use this part of the memory budget. */
+/* The manifest entries of the trash and its definitions may each use this part of the memory budget. */
 #define MANIFEST_MEMORY_DIVISOR 16
+/* A deletion fills two bins for its queue and two for that queue's NAME.dlq. */
+#define REMOVAL_BINS_MAX        4
+#define EMPTY_BINS_AT_ONCE      64
 
 void
 trash_delete_bin(struct broker *b, const struct queue *bin)
@@ -23,19 +28,61 @@ trash_delete_bin(struct broker *b, const struct queue *bin)
     batch_apply(b, NULL, true, &(struct record){.type = RECORD_QUEUE_DELETE, .queue = bin->number});
 }
 
+static void
+evict_bin(struct broker *b, const struct queue *bin, const char *bound)
+{
+    eviction_note(b, bin, eviction_count_messages(bin), bound);
+    trash_delete_bin(b, bin);
+}
+
+static void
+evict_segments(struct broker *b,
+               const struct queue *bin,
+               const uint64_t *ids,
+               uint32_t count,
+               const char *bound)
+{
+    uint64_t lost = pager_drop_segments(b, leader_queue_use(bin), ids, count, REMOVED_LOST);
+    eviction_note(b, bin, lost, bound);
+}
+
 void
 trash_drop_lost_segment(struct broker *b, const struct queue *bin, uint64_t segment)
 {
-    (void)pager_drop_segments(b, leader_queue_use(bin), &segment, 1, REMOVED_LOST);
+    evict_segments(b, bin, &segment, 1, "lost-file");
 }
 
 /* --- Whole bins --- */
 
 static bool
-must_delete(const struct broker *b, const struct queue *bin)
+has_messages(const struct queue *bin)
 {
-    return bin_is_spent(bin) || b->clock.time_ms >= bin->created_ms + BIN_KEEP_MS || b->is_full ||
-           (queue_resident_bytes(bin) > 0 && memory_is_short(b) && !page_out_is_possible(b));
+    return eviction_count_messages(bin) > 0;
+}
+
+static bool
+is_stored(const struct queue *bin)
+{
+    return bin->counts.messages > 0;
+}
+
+static bool
+is_resident(const struct queue *bin)
+{
+    return is_stored(bin) && queue_resident_bytes(bin) > 0;
+}
+
+static bool
+lacks_memory(const struct broker *b)
+{
+    return memory_is_short(b) && !page_out_is_possible(b);
+}
+
+static bool
+has_ended(struct broker *b, const struct queue *bin)
+{
+    return bin_is_spent(bin) || (b->clock.time_ms >= bin->created_ms + BIN_KEEP_MS &&
+                                 eviction_rank(b, bin) != RANK_RESTORING);
 }
 
 /* The pager measures and compacts only the queues that the leader has started. */
@@ -51,69 +98,129 @@ show_to_pager(struct broker *b, const struct queue *bin)
         compaction_schedule(b, lq);
 }
 
-/* Returns false if the turn has ended first. */
+/* Counts the bins that stay and have no messages in *ret_empty. Returns false if the turn has ended
+ * first. */
 static bool
-visit_bins(struct broker *b)
+visit_bins(struct broker *b, uint64_t *ret_empty)
 {
-    bool is_complete = true;
+    *ret_empty = 0;
     for (struct queue *bin = trash_bin_from(b->state, 0), *next; bin != NULL; bin = next) {
         next = trash_bin_after(bin);
         if (!work_may_continue(b))
-            is_complete = false;
-        else if (must_delete(b, bin))
+            return false;
+        if (has_ended(b, bin)) {
             trash_delete_bin(b, bin);
-        else
-            show_to_pager(b, bin);
+            continue;
+        }
+        *ret_empty += !has_messages(bin);
+        show_to_pager(b, bin);
     }
-    return is_complete;
+    return true;
 }
 
-/* A queue that is purged again and again counts as new, so that it displaces no other source. */
-static uint64_t
-source_age_ms(const struct queue *bin)
-{
-    if (bin->bin->cause == TRASH_PURGED && bin_is_superseded(bin))
-        return 0;
-    return excess_u64(bin->created_ms, bin->bin->source_created_ms);
-}
-
+/* Deletes the `count` oldest bins without messages. */
 static void
-delete_bin_of_youngest_source(struct broker *b)
+delete_empty_bins(struct broker *b, uint64_t count)
 {
-    const struct queue *youngest = trash_bin_from(b->state, 0);
-    BIN_FOREACH (bin, b->state)
-        if (source_age_ms(bin) < source_age_ms(youngest))
-            youngest = bin;
+    for (struct queue *bin = trash_bin_from(b->state, 0), *next; bin != NULL && count > 0;
+         bin = next) {
+        next = trash_bin_after(bin);
+        if (!has_messages(bin)) {
+            trash_delete_bin(b, bin);
+            count--;
+        }
+    }
+}
+
+/* Deletes the candidates of the lowest rank. The shortage can end before the next step takes more. */
+static void
+evict_lowest_rank(struct broker *b, bool (*is_candidate)(const struct queue *), const char *bound)
+{
+    const struct queue *victim = eviction_choose(b, is_candidate);
+    if (victim == NULL)
+        return;
+    const enum bin_rank rank = eviction_rank(b, victim);
+    for (struct queue *bin = trash_bin_from(b->state, 0), *next;
+         bin != NULL && work_may_continue(b); bin = next) {
+        next = trash_bin_after(bin);
+        if (is_candidate(bin) && eviction_rank(b, bin) == rank)
+            evict_bin(b, bin, bound);
+    }
+}
+
+/* The definitions are in memory. A bin with messages gives way only after all those without. */
+static void
+bound_definitions(struct broker *b)
+{
+    const struct trash *trash = &b->state->trash;
+    const uint64_t max_bytes = b->memory.budget_bytes / MANIFEST_MEMORY_DIVISOR;
+    for (struct queue *bin = trash_bin_from(b->state, 0), *next;
+         bin != NULL && trash->definition_bytes > max_bytes; bin = next) {
+        next = trash_bin_after(bin);
+        if (bin_has_definition(bin) && !has_messages(bin))
+            trash_delete_bin(b, bin);
+    }
+    const struct queue *victim;
+    while (trash->definition_bytes > max_bytes && work_may_continue(b) &&
+           (victim = eviction_choose(b, bin_has_definition)) != NULL)
+        evict_bin(b, victim, "memory");
+}
+
+/* The sums of some of the bins that have messages. */
+struct usage {
+    uint64_t bins;
+    uint64_t segments;
+    uint64_t file_bytes;
+    uint64_t resident_bytes;
+};
+
+/* Returns the sums from this rank on, without the bins that a restore needs. */
+static struct usage
+usage_from(struct broker *b, enum bin_rank lowest)
+{
+    struct usage usage = {};
+    BIN_FOREACH (bin, b->state) {
+        enum bin_rank rank = eviction_rank(b, bin);
+        if (!has_messages(bin) || rank < lowest || rank == RANK_RESTORING)
+            continue;
+        usage.bins++;
+        usage.segments += bin->segments.count;
+        usage.file_bytes += bin->counts.segment_bytes;
+        usage.resident_bytes += is_stored(bin) ? queue_resident_bytes(bin) : 0;
+    }
     work_charge(b, b->state->trash.bins.count * WORK_VISIT_STEPS / 8);
-    trash_delete_bin(b, youngest);
+    return usage;
 }
 
 /* --- Segments --- */
 
-/* What the segments of the trash exceed their bounds by. Either number is 0. */
-struct excess {
-    uint64_t segments;
-    uint64_t file_bytes;
-};
-
-static struct excess
-excess_of(const struct broker *b)
+static uint64_t
+max_segments(const struct broker *b)
 {
-    const struct trash *trash = &b->state->trash;
-    uint64_t segments_max = min_u64(
-        TRASH_SEGMENTS_MAX, b->memory.budget_bytes / MANIFEST_MEMORY_DIVISOR / SEGMENT_COST_BYTES);
-    uint64_t file_bytes = excess_u64(trash->file_bytes, disk_space_trash_max_bytes(b, 0));
-    return (struct excess){file_bytes > 0 ? 0 : excess_u64(trash->segments, segments_max),
-                           file_bytes};
+    return min_u64(TRASH_SEGMENTS_MAX,
+                   b->memory.budget_bytes / MANIFEST_MEMORY_DIVISOR / SEGMENT_COST_BYTES);
 }
 
-uint64_t
-trash_excess_bytes(const struct broker *b, uint64_t segment_bytes)
+/* Returns the current bound of the files. An eviction affects all nodes and is final, so the
+ * shortage of a minority must last before it counts. */
+static uint64_t
+max_file_bytes(struct broker *b)
 {
-    return b->is_full
-               ? segment_bytes
-               : min_u64(segment_bytes, excess_u64(b->state->trash.file_bytes + segment_bytes,
-                                                   disk_space_trash_max_bytes(b, segment_bytes)));
+    struct trash_bounds *bounds = &b->trash_bounds;
+    uint64_t fullest_bytes = disk_space_trash_max_bytes(b, DISKS_OF_ALL, 0);
+    if (b->state->trash.file_bytes <= fullest_bytes)
+        bounds->yield_ms = 0;
+    else if (bounds->yield_ms == 0)
+        bounds->yield_ms = b->clock.mono_ms + TRASH_SHORTAGE_MS;
+    return b->clock.mono_ms >= bounds->yield_ms
+               ? fullest_bytes
+               : disk_space_trash_max_bytes(b, DISKS_OF_MAJORITY, 0);
+}
+
+static bool
+has_segments(const struct queue *bin)
+{
+    return bin->segments.count > 0;
 }
 
 static int
@@ -125,17 +232,18 @@ compare_sources_cb(const void *x, const void *y)
     return order != 0 ? order : compare_u64(a->number, b->number);
 }
 
-/* Returns the oldest bin with segments of the source that has the most bytes or segments. Stores by
- * how much that source exceeds the next one in *ret_lead. */
+/* Returns the oldest bin of the source that has the most bytes or segments in the lowest rank. Stores
+ * by how much that source exceeds the next one in *ret_lead. */
 static const struct queue *
-find_victim(const struct state *s, bool is_by_bytes, uint64_t *ret_lead)
+find_victim(struct broker *b, bool is_by_bytes, uint64_t *ret_lead)
 {
     const struct queue *bins[TRASH_BINS_MAX];
     const struct queue *victim = NULL;
     uint64_t largest = 0, second = 0;
     size_t count = 0;
-    BIN_FOREACH (bin, s)
-        if (bin->segments.count > 0)
+    const enum bin_rank rank = eviction_rank(b, eviction_choose(b, has_segments));
+    BIN_FOREACH (bin, b->state)
+        if (has_segments(bin) && eviction_rank(b, bin) == rank)
             bins[count++] = bin;
     qsort(bins, count, sizeof(const struct queue *), compare_sources_cb);
     for (size_t i = 0; i < count;) {
@@ -160,13 +268,13 @@ compare_ages_cb(const void *x, const void *y)
                         &(*(const struct backlog_segment *const *)y)->min_id);
 }
 
-/* Drops the oldest segments of one bin until the bound holds or another source is the largest. */
+/* Drops the oldest segments of one bin until the bound holds or another source is the largest.
+ * `excess` counts either bytes or segments. */
 static void
-drop_oldest_segments(struct broker *b, struct excess excess)
+drop_oldest_segments(struct broker *b, uint64_t excess, bool is_by_bytes)
 {
-    bool is_by_bytes = excess.file_bytes > 0;
     uint64_t lead;
-    const struct queue *bin = find_victim(b->state, is_by_bytes, &lead);
+    const struct queue *bin = find_victim(b, is_by_bytes, &lead);
     struct bytes all = {0}, ids = {0};
     SEGMENT_FOREACH (g, bin)
         bytes_put(&all, &g, sizeof(struct backlog_segment *));
@@ -174,14 +282,13 @@ drop_oldest_segments(struct broker *b, struct excess excess)
     qsort(segments, bin->segments.count, sizeof(struct backlog_segment *), compare_ages_cb);
     work_charge(b, WORK_VISIT_STEPS * (b->state->trash.bins.count + bin->segments.count));
 
-    uint64_t left = clamp_u64(lead, 1, excess.file_bytes + excess.segments);
+    uint64_t left = clamp_u64(lead, 1, excess);
     uint32_t count = 0;
     for (; left > 0 && count < min_u64(bin->segments.count, BACKLOG_PAGE_MESSAGES); count++) {
         bytes_put(&ids, &segments[count]->id, sizeof(uint64_t));
         left = excess_u64(left, is_by_bytes ? segments[count]->size_bytes : 1);
     }
-    (void)pager_drop_segments(b, leader_queue_use(bin), (const void *)ids.data, count,
-                              REMOVED_LOST);
+    evict_segments(b, bin, (const void *)ids.data, count, is_by_bytes ? "disk" : "files");
     bytes_fini(&all);
     bytes_fini(&ids);
 }
@@ -192,14 +299,28 @@ drop_oldest_segments(struct broker *b, struct excess excess)
 static bool
 step(struct broker *b)
 {
-    if (!visit_bins(b))
+    const struct trash *trash = &b->state->trash;
+    uint64_t empty;
+    if (!visit_bins(b, &empty))
         return false;
+    const bool has_many = trash->bins.count - empty > TRASH_BINS_KEPT;
+    delete_empty_bins(b, excess_u64(empty, TRASH_BINS_KEPT));
+    bound_definitions(b);
+    if (b->is_full)
+        evict_lowest_rank(b, is_stored, "disk");
+    else if (lacks_memory(b))
+        evict_lowest_rank(b, is_resident, "memory");
+    const uint64_t max_bytes = max_file_bytes(b);
+    if (!has_many && trash->file_bytes <= max_bytes && trash->segments <= max_segments(b))
+        return true;
     while (work_may_continue(b)) {
-        const struct excess excess = excess_of(b);
-        if (b->state->trash.bins.count > TRASH_BINS_KEPT)
-            delete_bin_of_youngest_source(b);
-        else if (excess.segments + excess.file_bytes > 0)
-            drop_oldest_segments(b, excess);
+        const struct usage usage = usage_from(b, RANK_DROPPED);
+        if (usage.bins > TRASH_BINS_KEPT)
+            evict_bin(b, eviction_choose(b, has_messages), "bins");
+        else if (usage.file_bytes > max_bytes)
+            drop_oldest_segments(b, usage.file_bytes - max_bytes, true);
+        else if (usage.segments > max_segments(b))
+            drop_oldest_segments(b, usage.segments - max_segments(b), false);
         else
             return true;
     }
@@ -210,12 +331,17 @@ void
 trash_bounds_tick(struct broker *b)
 {
     struct trash_bounds *bounds = &b->trash_bounds;
-    if (b->is_quiet || b->clock.mono_ms < bounds->next_ms)
+    if (b->state->trash.bins.count == 0)
+        bounds->yield_ms = 0;
+    if (b->is_quiet || b->clock.mono_ms < bounds->next_ms ||
+        (b->state->trash.bins.count == 0 && b->state->trash.status.unreported == 0))
         return;
     work_start(b, WORK_STORAGE, "trash");
     b->state->trash.is_changed = false;
     notify_ended_queues(b);
+    bounds->evictions.has_marks = false;
     bounds->has_work = !step(b);
+    eviction_report(b);
     bounds->next_ms = b->clock.mono_ms + (bounds->has_work ? 1 : STEP_MS);
 }
 
@@ -226,4 +352,98 @@ trash_bounds_deadline_ms(const struct broker *b)
     return b->state->trash.bins.count > 0 && (bounds->has_work || b->state->trash.is_changed)
                ? max_u64(bounds->next_ms, b->clock.mono_ms + 1)
                : UINT64_MAX;
+}
+
+/* --- Purges and deletions --- */
+
+/* Many bins can appear between two steps, and a removal that finds no bin is final. A quarter of the
+ * numbers therefore stays free. */
+static void
+make_room(struct broker *b)
+{
+    const struct state *s = b->state;
+    if (s->trash.bins.count < trash_bins_max(s) / 4 * 3)
+        return;
+    b->trash_bounds.evictions.has_marks = false;
+    const uint64_t excess = excess_u64(usage_from(b, RANK_DROPPED).bins, TRASH_BINS_KEPT);
+    const uint64_t count = min_u64(excess, REMOVAL_BINS_MAX);
+    for (uint64_t i = 0; i < count; i++)
+        evict_bin(b, eviction_choose(b, has_messages), "bins");
+    uint64_t empty = 0;
+    BIN_FOREACH (bin, s)
+        empty += !has_messages(bin);
+    delete_empty_bins(b, min_u64(excess_u64(empty, TRASH_BINS_KEPT), EMPTY_BINS_AT_ONCE));
+}
+
+void
+trash_prepare(struct broker *b, const struct queue *q, enum trash_cause cause)
+{
+    if (!trash_accepts(q, cause))
+        return;
+    make_room(b);
+    const struct stored_access *key = access_find(b->state, grants_creator(b));
+    struct record record = {.type = RECORD_TRASH_STATUS, .trash_status = b->state->trash.status};
+    record.trash_status.orderer = key == NULL ? KEY_NONE : key->fields.number;
+    if (cause != TRASH_ENDED && record.trash_status.orderer != b->state->trash.status.orderer &&
+        format_has(b->state->format_version, TRASH_STATUS_SINCE))
+        batch_apply(b, NULL, true, &record);
+}
+
+/* Returns how many bins the bound on their number takes before a new one with `count` messages. */
+static uint64_t
+count_bins_below(struct broker *b, uint64_t count)
+{
+    uint64_t below = 0;
+    BIN_FOREACH (bin, b->state) {
+        enum bin_rank rank = eviction_rank(b, bin);
+        below +=
+            has_messages(bin) && (rank < RANK_ORDERED ||
+                                  (rank == RANK_ORDERED && eviction_count_messages(bin) <= count));
+    }
+    return below;
+}
+
+static void
+forecast_bins(struct broker *b, const struct trash_arrival *arrival, struct trash_forecast *f)
+{
+    const uint64_t counts[] = {min_u64(arrival->counts[0], arrival->counts[1]),
+                               max_u64(arrival->counts[0], arrival->counts[1])};
+    uint64_t excess = excess_u64(
+        usage_from(b, RANK_DROPPED).bins + (counts[0] > 0) + (counts[1] > 0), TRASH_BINS_KEPT);
+    for (unsigned i = 0; i < 2; i++)
+        if (counts[i] > 0 && count_bins_below(b, counts[i]) < excess) {
+            f->lost += counts[i];
+            excess--;
+        }
+    f->displaces |= excess > 0;
+}
+
+/* The resident messages of all bins are paged out later, and pass through the log on their way. */
+static void
+forecast_files(struct broker *b, const struct trash_arrival *arrival, struct trash_forecast *f)
+{
+    const struct usage all = usage_from(b, RANK_DROPPED), ordered = usage_from(b, RANK_ORDERED);
+    const uint64_t size_bytes = arrival->resident_bytes + arrival->segment_bytes;
+    const uint64_t max_bytes = disk_space_trash_max_bytes(
+        b, DISKS_OF_ALL,
+        (int64_t)arrival->segment_bytes - (int64_t)(arrival->resident_bytes + all.resident_bytes));
+    const uint64_t segments = excess_u64(ordered.segments + arrival->segments, max_segments(b));
+    f->excess_bytes = min_u64(
+        size_bytes,
+        max_u64(excess_u64(ordered.file_bytes + ordered.resident_bytes + size_bytes, max_bytes),
+                segments * (arrival->segment_bytes / max_u64(arrival->segments, 1))));
+    f->displaces |= all.bins > 0 && (all.file_bytes + all.resident_bytes + size_bytes > max_bytes ||
+                                     all.segments + arrival->segments > max_segments(b));
+}
+
+struct trash_forecast
+trash_forecast(struct broker *b, const struct trash_arrival *arrival)
+{
+    struct trash_forecast f = {};
+    b->trash_bounds.evictions.has_marks = false;
+    if (b->is_full || (lacks_memory(b) && arrival->resident_bytes > 0))
+        return (struct trash_forecast){.lost = arrival->counts[0] + arrival->counts[1]};
+    forecast_bins(b, arrival, &f);
+    forecast_files(b, arrival, &f);
+    return f;
 }

@@ -334,6 +334,21 @@ START_TEST(problem_keeps_its_start_time_until_it_ends)
 }
 END_TEST
 
+START_TEST(an_unused_format_version_is_reported_after_a_week)
+{
+    struct cluster_sample c = {
+        .is_serving = true, .format_version = 2, .supported_version = 3, .supported_ms = NOW};
+    struct problems p = {0};
+    problems_check_cluster(&p, &c, NOW + PROBLEM_FORMAT_VERSION_MS - 1);
+    ck_assert_int_eq(p.worst, SEVERITY_NONE);
+    problems_check_cluster(&p, &c, NOW + PROBLEM_FORMAT_VERSION_MS);
+    ck_assert_int_eq(p.severity[PROBLEM_FORMAT_VERSION], SEVERITY_WARN);
+    c.format_version = 3;
+    problems_check_cluster(&p, &c, NOW + PROBLEM_FORMAT_VERSION_MS);
+    ck_assert_int_eq(p.worst, SEVERITY_NONE);
+}
+END_TEST
+
 START_TEST(only_a_cluster_of_two_voters_is_reported)
 {
     const struct cluster_sample c = {
@@ -569,6 +584,7 @@ suite_problems(void)
     tcase_add_loop_test(tc, a_problem_text_agrees_with_its_count, 0, ROWS(NUMBERS));
     tcase_add_test(tc, the_advice_for_a_lagging_node_covers_one_that_never_catches_up);
     tcase_add_test(tc, problem_keeps_its_start_time_until_it_ends);
+    tcase_add_test(tc, an_unused_format_version_is_reported_after_a_week);
     tcase_add_loop_test(tc, only_a_cluster_of_two_voters_is_reported, 1, 6);
     tcase_add_loop_test(tc, the_failed_logins_of_all_nodes_count_together, 0, 3);
     tcase_add_test(tc, a_backup_is_overdue_only_while_backups_are_expected);

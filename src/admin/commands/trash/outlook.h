@@ -10,9 +10,11 @@ struct removal {
     uint64_t sources[2];    /* The numbers of the queue and of the queue with its dead letters. */
     enum trash_cause cause; /* TRASH_FINAL if no message enters the trash. */
     uint64_t started_ms;
-    bool has_volatile;     /* True if the queue has messages of durability 0. */
-    bool has_lag;          /* True if the queue has yet to read messages from an archive. */
-    uint64_t excess_bytes; /* An estimate of what would not fit into the trash. */
+    bool has_volatile;          /* True if the queue has messages of durability 0. */
+    bool has_lag;               /* True if the queue has yet to read messages from an archive. */
+    struct queue_counts counts; /* The sums of both queues before the removal. */
+    uint64_t segments;
+    bool is_callers; /* True if the caller could restore the messages. */
 };
 
 /* Describes a removal of all messages of q that begins now. The cause is TRASH_PURGED, TRASH_DELETED

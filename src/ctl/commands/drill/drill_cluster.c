@@ -95,7 +95,7 @@ is_risk(const struct json_object *problem)
                        has_text(problem, "kind", "disk-filling");
     if (json_find(problem, "queue") != NULL || has_text(problem, "kind", "quota-exceeded") ||
         has_text(problem, "kind", "logins-failing") || has_text(problem, "kind", "two-voters") ||
-        has_text(problem, "kind", "node-crashing"))
+        has_text(problem, "kind", "node-crashing") || has_text(problem, "kind", "format-version"))
         return false;
     return !is_forecast || has_text(problem, "severity", "critical");
 }
