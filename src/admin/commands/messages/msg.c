@@ -240,6 +240,7 @@ handle_msg_history(struct command *command)
     bool is_message_id = command_read_id(command->args[0], &id);
     bool has_queue = command->options.queue != NULL ||
                      (is_message_id && command->context == NULL && command_has_only_queue(command));
+    command->allows_bins = !caller_uses_control_connection(command);
     const struct queue *q = has_queue ? command_find_queue(command) : NULL;
     if (has_queue && (q == NULL || (is_message_id && show_history(command, q, &id))))
         return;
