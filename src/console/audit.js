@@ -17,6 +17,7 @@ const OMITTED_DETAILS = [
   "state",
   "count",
   "format_version",
+  "supported",
   "role",
   "schedule",
   "exchange",
@@ -58,7 +59,10 @@ const ACTION_TEXTS = {
   "cluster.remove": ({ node }) => `removed node ${node}`,
   "cluster.step_down": ({ node }) => `asked node ${node} to hand over the leadership`,
   "cluster.step_time": () => "stepped cluster time forward",
-  "cluster.format_version": (details) => `raised the format version to ${details.format_version}`,
+  "cluster.format_version": ({ format_version: version, supported }) =>
+    supported
+      ? `found that all members support format version ${supported}`
+      : `raised the format version to ${version}`,
   "connection.close": ({ address, node }) => `closed the connection from ${address} to node ${node}`,
   "consumer.end": ({ session }) => `ended the consumer ${session} of`,
   "dlq.purge": (details) => `deleted ${count(details.count, "dead letter")} from`,
@@ -102,6 +106,8 @@ const ACTION_TEXTS = {
   "topic.delete": ({ exchange }) => `deleted the ${exchange ? "exchange" : "topic"}`,
   "trash.delete": (details) =>
     `erased ${count(details.count, "message")} from ${details.others > 0 ? `${count(details.others + 1, "bin")} of the trash, starting with one` : "the trash"} of`,
+  "trash.evict": ({ count: messages, bin, others }) =>
+    `evicted ${count(messages, "message")} from the trash${bin === undefined ? "" : others > 0 ? ", starting with those of" : " of"}`,
   "vhost.delete": () => "deleted the stored host",
   "vhost.set": () => "stored the host",
 };
