@@ -33,6 +33,7 @@
 #include "broker/delivery/settle.h"
 #include "broker/delivery/throttle.h"
 #include "broker/delivery/trim.h"
+#include "broker/delivery/withdrawn_jobs.h"
 #include "broker/jobs/schedules.h"
 #include "broker/lifecycle/authz_enforce.h"
 #include "broker/lifecycle/expiry_step.h"

@@ -173,7 +173,7 @@ enum status broker_set_settings(struct broker *b,
                                 const struct record_settings_set *set,
                                 uint64_t *ret_batch) MUST_USE;
 /* Pauses or resumes the delivery of the queue's messages in all protocols. Publishes and
- * settlements continue. Does nothing if the queue is already in that state. The broker must
+ * settlements continue. Resuming also ends a hold, even without a pause. The broker must
  * be leading, and the change is durable when broker_barrier()'s batch has committed. */
 void broker_pause_queue(struct broker *b, const struct queue *q, bool is_paused);
 

@@ -80,6 +80,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/delivery/throttle.c src/broker/delivery/throttle.h \
 	src/broker/delivery/trim.c src/broker/delivery/trim.h \
 	src/broker/delivery/withdraw.c src/broker/delivery/withdraw.h \
+	src/broker/delivery/withdrawn_jobs.c src/broker/delivery/withdrawn_jobs.h \
 	src/broker/jobs/occurrence.c src/broker/jobs/occurrence.h \
 	src/broker/jobs/schedule_message.c src/broker/jobs/schedule_message.h \
 	src/broker/jobs/schedules.c src/broker/jobs/schedules.h \

@@ -45,6 +45,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/backlog/key_plan.c src/queue/backlog/key_plan.h \
 	src/queue/backlog/stored_message.c src/queue/backlog/stored_message.h \
 	src/queue/jobs/job_index.c src/queue/jobs/job_index.h \
+	src/queue/jobs/withdrawn.c src/queue/jobs/withdrawn.h src/queue/jobs/withdrawn_fields.h \
 	src/queue/jobs/schedule.c src/queue/jobs/schedule.h src/queue/jobs/schedule_fields.h \
 	src/queue/message/bulk.c src/queue/message/bulk.h \
 	src/queue/message/capacity.h \

@@ -18,6 +18,7 @@
 #include "queue/backlog/backlog_internal.h"
 #include "queue/jobs/job_index.h"
 #include "queue/jobs/schedule.h"
+#include "queue/jobs/withdrawn.h"
 #include "queue/message/dedup.h"
 #include "queue/message/handle_index.h"
 #include "queue/message/keys.h"
@@ -329,6 +330,7 @@ index_move_message(struct message *m, const struct message_position *to)
         m->sent_seq = 0;
     m->state = to->state;
     m->was_sent = m->is_unseen = false;
+    m->awaits_withdrawn = q->withdrawn != NULL && withdrawn_predecessor(m) != NULL;
     link_to_state(q, m);
     if (keys_are_used(q) && (m->fields.key_size > 0 || keys_are_active(q)))
         keys_enter(q, m);
@@ -700,6 +702,7 @@ queue_unpin(struct state *s, struct queue *q)
     outcomes_free(q);
     dedups_fini(q);
     job_index_drop(s, q);
+    withdrawn_fini(q);
     producers_fini(q);
     backlog_fini(q);
     mem_free(q->tasks);

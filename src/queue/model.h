@@ -27,6 +27,7 @@ struct tenant;
 struct topic;
 struct msg_history;
 struct waiting_changes;
+struct withdrawn_set;
 
 enum message_state {
     MESSAGE_NONE, /* Not yet published, or removed. */
@@ -153,6 +154,7 @@ struct message {
     bool is_read_ahead : 1;
     bool is_unpooled : 1;        /* True if the message is an allocation of its own. */
     bool is_in_handle_index : 1; /* See queue/message/handle_index.h. */
+    bool awaits_withdrawn : 1;   /* See queue/jobs/withdrawn.h. */
 };
 
 struct session {
@@ -326,6 +328,8 @@ struct queue {
     /* Leader only. Collects the positions at which messages become deliverable, for consumers that
      * search the queue (queue/message/waiting.h). May be NULL. */
     struct waiting_changes *waiting_changes;
+    /* The withdrawn jobs that may still be running (queue/jobs/withdrawn.h), or NULL. */
+    struct withdrawn_set *withdrawn;
     /* Leased messages by the end of their lease (queue/message/leased.h). */
     struct tree leased;
     struct keys *keys; /* The index of message keys (queue/message/keys.h). May be NULL. */

@@ -6,6 +6,7 @@
 #include "queue/backlog/backlog_internal.h"
 #include "queue/backlog/key_plan.h"
 #include "queue/jobs/job_index.h"
+#include "queue/jobs/withdrawn.h"
 #include "queue/message/dedup.h"
 #include "queue/message/keys.h"
 #include "queue/message/leased.h"
@@ -329,6 +330,7 @@ check_queue(const struct state *s, const struct queue *q, char *fault)
            check_dedups(&walk) && check_module(&walk, producers_find_fault(q)) &&
            check_segments(&walk) && check_counts(&walk) &&
            check_module(&walk, job_index_find_fault(q)) &&
+           check_module(&walk, withdrawn_find_fault(q)) &&
            (ledger_is_balanced(q) || fails(&walk, "the ledger is not balanced"));
 }
 

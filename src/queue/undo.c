@@ -14,6 +14,7 @@
 #include "queue/index.h"
 #include "queue/jobs/job_index.h"
 #include "queue/jobs/schedule.h"
+#include "queue/jobs/withdrawn.h"
 #include "queue/message/move.h"
 #include "queue/message/outcomes.h"
 #include "queue/metadata.h"
@@ -199,6 +200,9 @@ forget(struct state *s, const struct undo_record *undo)
     case UNDO_JOB:
         mem_free(undo->job.old);
         break;
+    case UNDO_WITHDRAWN:
+        mem_free(undo->withdrawn.old);
+        break;
     case UNDO_PRODUCER:
         producer_commit_undo(undo);
         break;
@@ -362,6 +366,9 @@ undo_one(struct state *s, const struct undo_record *undo)
         break;
     case UNDO_JOB:
         job_index_undo(s, undo);
+        break;
+    case UNDO_WITHDRAWN:
+        withdrawn_undo(undo);
         break;
     case UNDO_PRODUCER:
         producer_undo(s, undo);

@@ -45,6 +45,7 @@ enum undo_kind {
     UNDO_POLICY,       /* A policy was created, replaced or deleted. */
     UNDO_DEDUP,        /* A deduplication id was added or removed. */
     UNDO_JOB,          /* The entry for a job id was created, replaced or deleted. */
+    UNDO_WITHDRAWN,    /* A withdrawn job was added, replaced or ended. */
     UNDO_PRODUCER,     /* A producer was created, updated or deleted. */
     UNDO_TASKS,        /* A queue's task list was replaced. */
     UNDO_SCHEDULE,     /* A schedule was created, replaced or deleted. */
@@ -157,6 +158,11 @@ struct undo_record {
             struct job_entry *old; /* The undo record owns this entry. May be NULL. */
             struct job_entry *now; /* The state owns this entry. May be NULL. */
         } job;
+        struct {
+            struct queue *queue;
+            struct withdrawn_job *old; /* The undo record owns this entry. May be NULL. */
+            struct withdrawn_job *now; /* The state owns this entry. May be NULL. */
+        } withdrawn;
         struct {
             struct queue *queue;
             /* The undo record owns the producer if `change` is PRODUCER_DELETED. */

@@ -3,6 +3,7 @@
 #include "rpc/encoding.h"
 
 #include "base/mem.h"
+#include "queue/jobs/withdrawn_fields.h"
 #include "rpc/api_request.h"
 #include "rpc/client_batch.h"
 #include "rpc/transaction.h"
@@ -462,6 +463,7 @@ code_down(struct codec *c, struct rpc_msg *rpc)
         struct revocation *revocation = complete;
         CODE_ID(c, revocation->id);
         CODE_UP_TO(c, revocation->cause, REVOKED_TIMED_OUT);
+        CODE_SINCE(c, WITHDRAWN_SINCE, revocation->awaits_settlement);
     }
 }
 

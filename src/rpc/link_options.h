@@ -41,6 +41,10 @@ enum link_option {
     LINK_IS_PASSIVE = 1 << 10,
     /* The link is its queue's only consumer (broker/delivery/roles.h). */
     LINK_IS_EXCLUSIVE = 1 << 11,
+    /* The consumer settles a withdrawn job (broker/delivery/withdrawn_jobs.h), as every link does.
+     * Only a WebSocket login sets this option. Every format version carries it, so it survives a
+     * raise. */
+    LINK_SETTLES_WITHDRAWN = 1 << 12,
     /* The link is a browser, which receives copies of messages (broker/delivery/browser.h). */
     LINK_IS_BROWSER = 1 << 13,
     /* The link has created its temporary queue or topic (broker/lifecycle/temporary.h). */

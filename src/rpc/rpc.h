@@ -710,6 +710,8 @@ struct revocation {
     struct rpc_msg rpc;
     struct uuid id;
     enum revocation_cause cause;
+    /* If set, the message is a withdrawn job, which counts as running until it is settled. */
+    bool awaits_settlement;
 };
 
 struct drained {

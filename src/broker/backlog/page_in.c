@@ -335,11 +335,12 @@ plan_demand(struct step *s, const struct backlog_segment *g)
 }
 
 /* Returns true if the resident messages can be useless to a waiting consumer, because their
- * message keys are blocked or the consumer is selective. Further page-in must then be limited. */
+ * message keys are blocked, they wait for withdrawn jobs, or the consumer is selective. Further
+ * page-in must then be limited. */
 static bool
 is_look_ahead(const struct step *s)
 {
-    return keys_are_active(s->q) ||
+    return keys_are_active(s->q) || s->q->withdrawn != NULL ||
            (selective_is_starved(s->lq) && list_is_empty(&s->lq->pager.polls) &&
             waiting_ready(s->q, s->now_ms) != NULL);
 }

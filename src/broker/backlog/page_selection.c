@@ -374,6 +374,14 @@ take_largest(uint64_t *sizes, unsigned count)
     return largest;
 }
 
+/* Returns true if m is among the members_of() its key. */
+static bool
+has_members(const struct message *m)
+{
+    return m->fields.key_size > 0 && m->key != NULL &&
+           (!m->awaits_withdrawn || keys_keep_order(m->queue));
+}
+
 static const struct tree *
 members_of(const struct message *m)
 {
@@ -437,8 +445,7 @@ select_large_key(struct selector *s, const struct message *const *samples)
     for (unsigned i = 0; i < SAMPLES; i++) {
         const struct message *m = samples[i];
         /* The delayed messages of an `ordered` queue go only to delay segments. */
-        bool is_new = m->fields.key_size > 0 && m->key != NULL &&
-                      !(keys_keep_order(s->q) && is_delayed(s, m));
+        bool is_new = has_members(m) && !(keys_keep_order(s->q) && is_delayed(s, m));
         for (unsigned k = 0; k < i && is_new; k++)
             is_new = samples[k]->key != m->key ||
                      samples[k]->fields.priority != m->fields.priority ||
@@ -542,7 +549,7 @@ select_arriving_key(const struct selector *s)
     const struct tree_node *n = tree_last(&s->q->waiting);
     for (unsigned i = 0; n != NULL && i < KEY_ATTEMPTS; i++, n = tree_prev(n)) {
         const struct message *m = CONTAINER_OF(n, struct message, in_waiting);
-        if (m->fields.key_size == 0 || m->key == NULL || is_delayed(s, m))
+        if (!has_members(m) || is_delayed(s, m))
             continue;
         const struct tree *members = members_of(m);
         struct candidates c = {.stream = backlog_stream_of(m, true),

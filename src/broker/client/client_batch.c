@@ -67,7 +67,7 @@ handle_acks(struct broker *b, struct client *c, struct request *r)
                                           .is_unconfirmed = r->batch->is_unconfirmed,
                                           .outcome = r->batch->outcome};
         struct message *m = settle_find_delivery(c, &ack);
-        set_result(b, entry, m == NULL ? FAILURE_NO_MESSAGE : 0);
+        set_result(b, entry, m == NULL ? settle_absent(b, c, &entry->id) : FAILURE_NONE);
         required_batch = max_u64(required_batch, m == NULL ? batch_required_for_read(b)
                                                            : settle_apply(b, c, m, &ack));
     }

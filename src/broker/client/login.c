@@ -17,6 +17,7 @@
 #include "broker/core/producer.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/session.h"
+#include "broker/delivery/withdrawn_jobs.h"
 #include "broker/publish/publish.h"
 #include "broker/tenant/authz.h"
 #include "broker/tenant/client_share.h"
@@ -162,20 +163,24 @@ open_subscriber(struct broker *b, struct client *c, struct request *r)
 {
     const struct login_fields *login = r->login;
     uint32_t capacity = session_limit_capacity(c, login->capacity);
+    c->link_options = login->link.options & LINK_SETTLES_WITHDRAWN;
     if (login->has_session) {
         struct consumer *saved = session_find_saved(b, c->lq, &login->session);
         session_continue(b, c, saved, identity_name(&login->identity),
                          login->has_capacity ? capacity : saved->session->capacity, login->replay);
         /* A client revokes whatever is not resent. Without a reason, that would only stop the
          * handlers of durability-0 messages, which a new leader lacks. */
+        uint64_t notices =
+            c->link_options & LINK_SETTLES_WITHDRAWN ? withdrawn_jobs_count(saved->session) : 0;
         if (login->replay && saved->has_lost_message)
-            r->reply.number = 1 + (uint64_t)saved->session->unacked_count;
+            r->reply.number = 1 + notices + saved->session->unacked_count;
     } else {
         session_begin(b, c, identity_name(&login->identity), capacity);
     }
     r->reply.id = c->consumer->session->id;
     session_set_identity(b, c, &login->identity);
     reply_ok(b, c, r, REPLY_SESSION, batch_open_number(b));
+    withdrawn_jobs_attach(b, c);
     consumer_update(b, c->consumer);
     dispatch(b, c->lq);
 }

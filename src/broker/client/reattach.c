@@ -6,7 +6,7 @@
  * client all replies that the previous leader stored in the log. The broker compares
  * the list with the session's unacked messages:
  * - A message that is only in the list was deleted or dead-lettered, and the client is
- *   notified.
+ *   notified. For a withdrawn job, broker/delivery/withdrawn_jobs.h decides that.
  * - A message that is only in the session never reached the client.
  *
  * A client that cannot be restored ends with END_LOST, unless the state proves another reason. */
@@ -27,6 +27,7 @@
 #include "broker/delivery/roles.h"
 #include "broker/delivery/session.h"
 #include "broker/delivery/withdraw.h"
+#include "broker/delivery/withdrawn_jobs.h"
 #include "broker/tenant/authz.h"
 
 static bool
@@ -93,7 +94,12 @@ mark_sent(struct broker *b, struct client *c, const struct reattach *a)
     for (uint32_t i = 0; i < a->sent_count; i++) {
         struct message *m = queue_message(c->lq->queue, &a->sent[i].id);
         if (m == NULL || m->state != MESSAGE_UNACKED || m->consumer != c->consumer->session) {
-            send_revocation(b, c, &a->sent[i].id);
+            const struct withdrawn_job *job =
+                withdrawn_find(c->lq->queue, c->consumer->session->number, &a->sent[i].id);
+            if (job == NULL)
+                send_revocation(b, c, &a->sent[i].id);
+            else if (job->fields.until_ms != 0)
+                withdraw_notify(b, c, &a->sent[i].id, REVOKED_DELETED, BATCH_NONE);
             continue;
         }
         m->sent_seq = a->sent[i].number;
@@ -146,6 +152,9 @@ attach_session(struct broker *b,
             selective_exclude(b, consumer, &a->exclusions.ids[i]);
     }
     mark_sent(b, c, a);
+    withdrawn_jobs_attach(b, c);
+    if (c->is_link)
+        withdrawn_jobs_end_unsent(b, c, a->sent, a->sent_count);
     continue_emitting(b, consumer);
     isolation_restore(b, consumer);
     consumer_update(b, consumer);

@@ -21,6 +21,7 @@
 #include "broker/core/outbox.h"
 #include "broker/delivery/forward.h"
 #include "broker/delivery/settle.h"
+#include "broker/delivery/withdrawn_jobs.h"
 #include "broker/publish/admission.h"
 #include "broker/publish/duplicates.h"
 #include "broker/publish/publish.h"
@@ -213,6 +214,8 @@ apply_settlement(const struct commit *x, struct client *c, const struct settle_f
     struct message *m = settle_find_delivery(c, settle);
     if (m != NULL)
         (void)settle_apply(x->b, c, m, settle);
+    else
+        (void)withdrawn_jobs_settle(x->b, c, &settle->id);
     /* The consumer's gateway must see the reply before a redelivery of the message. */
     c->last_required_batch = batch_open_number(x->b);
 }

@@ -224,6 +224,9 @@ struct consumer {
     /* How often the consumer has stalled since it last responded
      * (broker/delivery/ack_timeout.h). */
     uint8_t stalls;
+    /* While it is connected, the withdrawn jobs that use its capacity
+     * (broker/delivery/withdrawn_jobs.h). */
+    uint32_t withdrawn_count;
     enum restriction restriction;
     struct timer restriction_end; /* Runs exactly while the consumer is restricted. */
     uint64_t settled_ms;          /* When the consumer last sent an ack or nack, or 0. */
@@ -308,7 +311,7 @@ struct client {
     enum client_phase phase;
     enum queue_type type;
     enum login_role role;
-    uint16_t link_options; /* A mask of enum link_option, or 0 if !is_link. */
+    uint16_t link_options; /* A mask of enum link_option. */
     bool is_link;
     bool is_timed_out; /* See signal.is_timed_out. */
     bool is_paused;    /* True while deliveries to the client's gateway are paused. */

@@ -10,6 +10,7 @@
 #include "broker/delivery/requeue.h"
 #include "broker/delivery/roles.h"
 #include "broker/delivery/withdraw.h"
+#include "broker/delivery/withdrawn_jobs.h"
 #include "queue/message/message_history.h"
 
 /* The minimum time between two scans of a queue's sessions. */
@@ -46,6 +47,7 @@ ack_timeouts_queue_init(struct broker *b, struct leader_queue *lq)
 void
 ack_timeouts_reschedule(struct broker *b, struct leader_queue *lq)
 {
+    withdrawn_jobs_recheck(b, lq);
     if (timeout_ms(lq) > 0)
         timer_set(b, queue_timer(lq, TIMER_ACKS), 0);
     else

@@ -163,12 +163,12 @@ free_credit(const struct consumer *consumer)
 {
     const struct session *x = consumer->session;
     const struct credit_fields *credit = &consumer->credit;
-    uint64_t count =
-        excess_u64(consumer->stalls > 0 ? min_u64(x->capacity, 1) : x->capacity, x->unacked_count);
+    uint64_t used = x->unacked_count + consumer->withdrawn_count;
+    uint64_t count = excess_u64(consumer->stalls > 0 ? min_u64(x->capacity, 1) : x->capacity, used);
     if (!consumer->policy->is_link)
         return count;
     if (credit->window != 0)
-        count = min_u64(count, excess_u64(credit->window, x->unacked_count));
+        count = min_u64(count, excess_u64(credit->window, used));
     return min_u64(count, excess_u64(credit->limit, consumer->client->delivered));
 }
 

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/minmax.h"
 #include "broker/backlog/delay.h"
+#include "broker/backlog/wakeups.h"
 #include "broker/core/audit.h"
 #include "broker/core/internal.h"
 #include "broker/core/lifetime.h"
@@ -487,6 +488,10 @@ consumer_end(struct broker *b, struct consumer *consumer, enum session_ending en
                                   .session = {.session = x->number, .order = how.order}};
     if (has_volatile)
         b->volatile_batch = batch_open_number(b);
+    if (lq->queue->withdrawn != NULL) {
+        selective_wake(lq);
+        dispatch_soon(b, lq);
+    }
     selective_end(b, consumer);
     roles_remove(b, consumer);
     x->leader = NULL;
@@ -604,7 +609,7 @@ session_drop(struct broker *b, struct client *c)
     bool has_capacity =
         q->counts.saved_sessions < setting_max_tasks(q->settings, b->node_memory_bytes) &&
         memory_pool_allows(b, ACCOUNT_SESSIONS, q->tenant->account, SESSION_COST_BYTES);
-    if (x->unacked_count == 0 && !(x->has_received && has_capacity))
+    if (x->unacked_count + consumer->withdrawn_count == 0 && !(x->has_received && has_capacity))
         consumer_end(b, consumer, ENDING_LOST);
     else
         consumer_save(b, consumer, c->is_timed_out);

@@ -19,6 +19,7 @@
 #include "broker/delivery/retry.h"
 #include "broker/delivery/session.h"
 #include "broker/delivery/throttle.h"
+#include "broker/delivery/withdrawn_jobs.h"
 #include "queue/message/message_history.h"
 #include "queue/message/outcomes.h"
 #include "queue/metadata_fields.h"
@@ -252,6 +253,13 @@ settle_apply(struct broker *b,
     return required_batch;
 }
 
+enum failure
+settle_absent(struct broker *b, struct client *c, const struct uuid *id)
+{
+    /* A link has had no revocation, so only a success removes the delivery from its gateway. */
+    return withdrawn_jobs_settle(b, c, id) && c->is_link ? FAILURE_NONE : FAILURE_NO_MESSAGE;
+}
+
 void
 settle_record_response(struct broker *b, struct client *c)
 {
@@ -269,12 +277,19 @@ settle_record_response(struct broker *b, struct client *c)
 /* Holds the queue if a snooze asks for that, and returns true if it has done so. In format version
  * 1, a follower cannot forward the hold, so the leader's own clients get none either. */
 static bool
-hold_queue(struct broker *b, struct leader_queue *lq, const struct settle_fields *settle)
+hold_queue(struct broker *b, struct consumer *consumer, const struct settle_fields *settle)
 {
     if (!settle->holds_queue || !format_has(b->state->format_version, 2))
         return false;
     uint64_t snooze_ms = max_u64(settle->retry_ms, SNOOZE_MIN_MS);
-    throttle_hold(b, lq, min_u64(snooze_ms, HOLD_MAX_MS));
+    throttle_hold(b, consumer->lq, min_u64(snooze_ms, HOLD_MAX_MS));
+    /* The client takes any delivery after the reply for the end of the hold. */
+    isolation_cancel(b, consumer);
+    struct message *unsent = consumer->next_emit;
+    if (unsent != NULL && unsent->is_unseen) {
+        consumer_message_leaves(consumer, unsent);
+        (void)requeue_in_place(b, unsent);
+    }
     return true;
 }
 
@@ -284,14 +299,19 @@ settle_handle(struct broker *b, struct client *c, struct request *r)
     struct message *m = NULL;
     enum failure code = check(c, r, &m);
     settle_record_response(b, c);
-    if (code != FAILURE_NONE) {
-        reply_refuse(b, c, r, code, batch_required_for_read(b));
+    if (code == FAILURE_NO_MESSAGE && r->code == FAILURE_NONE && r->settle.has_id)
+        code = settle_absent(b, c, &r->settle.id);
+    if (m == NULL || code != FAILURE_NONE) {
+        if (code != FAILURE_NONE)
+            reply_refuse(b, c, r, code, batch_required_for_read(b));
+        else
+            reply_id(b, c, r, &r->settle.id, batch_open_number(b));
         consumer_update(b, c->consumer);
         return;
     }
     bool is_ack = r->settle.outcome == OUTCOME_ACK;
     uint64_t required_batch = settle_apply(b, c, m, &r->settle);
-    r->reply.number = hold_queue(b, c->lq, &r->settle);
+    r->reply.number = hold_queue(b, c->consumer, &r->settle);
     reply_id(b, c, r, &r->settle.id, required_batch);
     consumer_update(b, c->consumer);
     if (!is_ack)

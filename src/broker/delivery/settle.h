@@ -33,6 +33,10 @@ uint64_t settle_apply(struct broker *b,
                       struct message *m,
                       const struct settle_fields *settle);
 
+/* Handles a settlement of a message that is not in flight to the consumer c, which may be a
+ * withdrawn job. Returns the code of the reply. The caller must call consumer_update(). */
+enum failure settle_absent(struct broker *b, struct client *c, const struct uuid *id);
+
 /* Records that the consumer c has responded to a delivery, which ends a stall
  * (broker/delivery/ack_timeout.h). The caller must call consumer_update(). */
 void settle_record_response(struct broker *b, struct client *c);

@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "base/text/rate.h"
+#include "broker/backlog/wakeups.h"
 #include "queue/message/keys.h"
 
 #include <string.h>
@@ -287,6 +288,18 @@ throttle_hold(struct broker *b, struct leader_queue *lq, uint64_t hold_ms)
     t->is_throttled = true;
     throttle_note_demand(b, lq);
     schedule(b, lq);
+}
+
+void
+throttle_end_hold(struct broker *b, struct leader_queue *lq)
+{
+    if (throttle_held_until_ms(b, lq) == 0)
+        return;
+    lq->throttle->held_until_mono_ms = 0;
+    lq->throttle->limited_until_ms = b->clock.time_ms;
+    throttle_step(b, lq);
+    queue_request_scan(lq->queue);
+    dispatch_soon(b, lq);
 }
 
 uint64_t

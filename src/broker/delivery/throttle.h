@@ -46,6 +46,9 @@ throttle_count_delivery(struct broker *b, struct leader_queue *lq, const struct 
 /* Throttles the queue for hold_ms, which must not be 0. Never shortens an earlier hold. */
 void throttle_hold(struct broker *b, struct leader_queue *lq, uint64_t hold_ms);
 
+/* Ends the queue's hold, if it has one. */
+void throttle_end_hold(struct broker *b, struct leader_queue *lq);
+
 /* Returns the cluster time at which the queue's hold ends, or 0 if it is not held. */
 uint64_t throttle_held_until_ms(const struct broker *b, const struct leader_queue *lq);
 

@@ -25,13 +25,11 @@ withdraw_notify(struct broker *b,
     outbox_post(b, c, &notification->rpc, required_batch);
 }
 
-/* Deletes a message, which may be a dead letter, or dead-letters it. Returns the batch
- * that the reply must wait for. */
-static uint64_t
-remove_message(struct broker *b,
-               struct leader_queue *lq,
-               struct message *m,
-               enum removal_reason removal)
+uint64_t
+withdraw_remove(struct broker *b,
+                struct leader_queue *lq,
+                struct message *m,
+                enum removal_reason removal)
 {
     enum dead_reason reason = m->is_damaged ? DEAD_DAMAGED : DEAD_MOVED;
     if (m->fields.durability == 0) {
@@ -97,7 +95,7 @@ withdraw_message(struct broker *b,
     delay_message_leaves(lq, m);
     if (consumer != NULL)
         withdraw_from_consumer(consumer, m);
-    uint64_t required_batch = remove_message(b, lq, m, removal);
+    uint64_t required_batch = withdraw_remove(b, lq, m, removal);
     if (knows != NULL)
         withdraw_notify(b, knows, &id, removal == REMOVED_MOVED ? REVOKED_MOVED : REVOKED_DELETED,
                         required_batch);

@@ -20,6 +20,11 @@ uint64_t withdraw_message(struct broker *b,
                           struct leader_queue *lq,
                           struct message *m,
                           enum removal_reason removal);
+/* Works like withdraw_message(), but leaves the delay count and the consumer to the caller. */
+uint64_t withdraw_remove(struct broker *b,
+                         struct leader_queue *lq,
+                         struct message *m,
+                         enum removal_reason removal);
 /* Returns the connected client that has been sent the unacked message m, on its current
  * connection or before it resumed its session. Returns NULL if there is none. */
 struct client *withdraw_find_receiver(const struct message *m);

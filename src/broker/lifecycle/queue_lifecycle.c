@@ -21,6 +21,7 @@
 #include "broker/delivery/throttle.h"
 #include "broker/delivery/trim.h"
 #include "broker/delivery/withdraw.h"
+#include "broker/delivery/withdrawn_jobs.h"
 #include "broker/jobs/schedules.h"
 #include "broker/lifecycle/authz_enforce.h"
 #include "broker/lifecycle/expiry_step.h"
@@ -78,6 +79,7 @@ leader_queue_new(struct broker *b, struct queue *q)
     sessions_schedule(b, lq);
     leases_schedule(b, lq);
     ack_timeouts_queue_init(b, lq);
+    withdrawn_jobs_recheck(b, lq);
     notifications_schedule(b, lq);
     trim_begin(b, lq);
     lifetime_check_soon(b, lq);
@@ -182,8 +184,9 @@ has_running_task(const struct queue *q)
 bool
 leader_queue_may_idle(const struct broker *b, const struct leader_queue *lq)
 {
-    return !has_users(lq) && lq->queue->counts.in_flight == 0 && !has_running_task(lq->queue) &&
-           pager_queue_is_idle(b, lq) && attempts_queue_is_idle(lq) && purge_queue_is_idle(lq) &&
+    return !has_users(lq) && lq->queue->counts.in_flight == 0 && lq->queue->withdrawn == NULL &&
+           !has_running_task(lq->queue) && pager_queue_is_idle(b, lq) &&
+           attempts_queue_is_idle(lq) && purge_queue_is_idle(lq) &&
            backlog_expiry_queue_is_idle(lq) && catch_ups_queue_is_idle(lq) &&
            delays_queue_is_idle(lq) && failures_queue_is_idle(lq) && selective_queue_is_idle(lq) &&
            dispatch_queue_is_idle(lq) && import_queue_is_idle(lq) &&

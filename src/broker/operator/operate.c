@@ -469,6 +469,8 @@ broker_pause_queue(struct broker *b, const struct queue *q, bool is_paused)
 {
     struct record record = {.type = RECORD_QUEUE_PAUSE, .queue = q->number, .is_paused = is_paused};
     assert(b->is_leading);
+    if (!is_paused)
+        throttle_end_hold(b, leader_queue_use(q));
     if (q->is_paused == is_paused)
         return;
     change_apply(b, &record);

@@ -20,6 +20,7 @@
 #include "broker/core/lifetime.h"
 #include "broker/delivery/forwarded.h"
 #include "broker/delivery/trim.h"
+#include "broker/delivery/withdrawn_jobs.h"
 #include "broker/operator/as_of.h"
 #include "broker/operator/fence.h"
 #include "broker/operator/match.h"
@@ -1021,14 +1022,30 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
     return FAILURE_NONE;
 }
 
+/* Ends the withdrawn jobs for which m waits. */
+static void
+end_predecessors(struct broker *b, const struct message *m)
+{
+    const struct withdrawn_job *job;
+    while ((job = withdrawn_predecessor(m)) != NULL)
+        withdrawn_jobs_end(b, leader_queue_use(m->queue), job);
+}
+
 enum status
 broker_promote(struct broker *b, struct message *m)
 {
     const struct queue *q = m->queue;
     uint64_t now_ms = b->clock.time_ms;
     assert(b->is_leading && !queue_is_frozen(q));
-    if (m->state != MESSAGE_WAITING || m->ready_ms <= now_ms)
+    if (m->state != MESSAGE_WAITING || (m->ready_ms <= now_ms && !m->awaits_withdrawn))
         return ST_EXISTS;
+    if (m->ready_ms <= now_ms) {
+        batch_pin(b);
+        end_predecessors(b, m);
+        audit_message(b, q, EVENT_PROMOTE, &m->id);
+        batch_unpin(b);
+        return ST_OK;
+    }
     end_due_delays(b, leader_queue_use(q));
     const struct addition added = {.size = {.waiting = 1, .waiting_bytes = message_length_bytes(m)},
                                    .ignores_delayed = true};
@@ -1042,6 +1059,7 @@ broker_promote(struct broker *b, struct message *m)
     record.step = (struct record_task_step){.moves = slice_of(step.moves.data, step.moves.size)};
     if (step.logged > 0)
         batch_add(b, leader_queue_use(q), &record);
+    end_predecessors(b, m);
     audit_message(b, q, EVENT_PROMOTE, &m->id);
     batch_unpin(b);
     bytes_fini(&step.moves);

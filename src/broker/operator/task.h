@@ -85,8 +85,9 @@ broker_prepare_redrive(struct broker *b, const struct queue *q, bool is_forwarde
 enum failure
 broker_cancel_task(struct broker *b, const struct queue *q, const struct uuid *id) MUST_USE;
 
-/* Ends the delay of the resident message m, whose queue must not be frozen. Returns ST_EXISTS if m
- * has no delay, or ST_RANGE or ST_DENIED as broker_bulk() does. This starts no task, so it neither
+/* Ends the delay of the resident message m, and its wait for a withdrawn job. Its queue must not be
+ * frozen. Returns ST_EXISTS if m
+ * has neither, or ST_RANGE or ST_DENIED as broker_bulk() does. This starts no task, so it neither
  * conflicts with a running task nor evicts an ended one. Leader only. A reply must wait for
  * broker_barrier(). */
 enum status broker_promote(struct broker *b, struct message *m);

@@ -28,8 +28,10 @@
 #include "broker/delivery/requeue.h"
 #include "broker/delivery/settle.h"
 #include "broker/delivery/withdraw.h"
+#include "broker/delivery/withdrawn_jobs.h"
 #include "queue/message/handle_index.h"
 #include "queue/message/keys.h"
+#include "queue/message/leased.h"
 #include "queue/message/message_history.h"
 #include "queue/message/waiting.h"
 
@@ -259,6 +261,37 @@ finish(struct broker *b, struct leader_queue *lq, struct message *m, struct slic
     return settle_lease(b, lq, m, consumer);
 }
 
+/* Returns the withdrawn job whose current lease has this handle, or NULL. */
+static const struct withdrawn_job *
+find_withdrawn(const struct queue *q, const struct api_receipt_handle *handle)
+{
+    const struct withdrawn_job *job = withdrawn_find(q, 0, &handle->id);
+    return job != NULL && job->fields.lease == handle->lease ? job : NULL;
+}
+
+/* Ends or extends the lease of a withdrawn job. Only a change of the lease reports a success, because
+ * the message has already been deleted. */
+static void
+settle_withdrawn(struct broker *b,
+                 struct leader_queue *lq,
+                 const struct withdrawn_job *job,
+                 struct api_request *request,
+                 unsigned i)
+{
+    bool is_extension = request->operation == API_EXTEND;
+    uint32_t secs = is_extension ? request->handle_secs[i] : 0;
+    uint32_t lease = job->fields.lease;
+    if (secs > 0 && (request->flags & API_RENEWS) != 0)
+        lease = lease_number_after(lease);
+    request->results[i].code = is_extension ? FAILURE_NONE : FAILURE_GONE;
+    request->results[i].until_ms = b->clock.time_ms + (uint64_t)1000 * secs;
+    request->results[i].lease = lease;
+    if (secs > 0)
+        withdrawn_jobs_extend(b, lq, job, lease, request->results[i].until_ms);
+    else
+        withdrawn_jobs_end(b, lq, job);
+}
+
 void
 api_settle(struct broker *b, struct leader_queue *lq, struct api_request *request)
 {
@@ -274,6 +307,10 @@ api_settle(struct broker *b, struct leader_queue *lq, struct api_request *reques
         uint64_t batch;
         enum failure code = find(&located, i, &m);
         request->results[i].code = (uint16_t)code;
+        const struct withdrawn_job *job =
+            code == FAILURE_NONE ? NULL : find_withdrawn(lq->queue, &request->handles[i]);
+        if (job != NULL)
+            settle_withdrawn(b, lq, job, request, i);
         if (code == FAILURE_GONE && request->operation != API_EXTEND)
             batch = batch_confirm_settlements(b); /* SQS reports this as a successful delete. */
         else if (code != FAILURE_NONE)
@@ -299,6 +336,8 @@ api_release_leases(struct broker *b, struct api_request *request)
         if (m != NULL && m->state == MESSAGE_LEASED &&
             m->delivery.lease == request->handles[i].lease)
             (void)requeue_in_place(b, m); /* This also schedules a dispatch. */
+        else if (find_withdrawn(q, &request->handles[i]) != NULL)
+            withdrawn_jobs_end(b, leader_queue_use(q), find_withdrawn(q, &request->handles[i]));
     }
     rpc_free(&request->rpc);
 }

@@ -212,7 +212,7 @@ revocation_format(const struct revocation *revocation, struct bytes *out)
     uuid_format(&revocation->id, id);
     bytes_printf(out, "{\"%s\":true,\"id\":\"", names[revocation->cause]);
     bytes_put(out, id, sizeof(id));
-    bytes_put_text(out, "\"}");
+    bytes_put_text(out, revocation->awaits_settlement ? "\",\"withdrawn\":true}" : "\"}");
 }
 
 void

@@ -65,6 +65,10 @@ read_subscriber(struct request_parser *p, struct login_fields *f, uint16_t *code
         code_add(code, FAILURE_REPLAY);
     if (f->has_batches)
         (void)field_bool(json_find(&p->object, "unconfirmedacks"), &f->has_unconfirmed_acks);
+    bool settles = false;
+    if (f->is_extended && field_bool(json_find(&p->object, "settleswithdrawn"), &settles) &&
+        settles)
+        f->link.options = LINK_SETTLES_WITHDRAWN;
 }
 
 /* Reads the producer id of a publisher's login, if it has one. */

@@ -5,7 +5,7 @@
  * If key-mode is `ordered`, a key has one sub-queue with all its waiting and in-flight
  * messages, sorted by order number. The sub-queue is eligible if its first message is
  * waiting. In the other modes, a key has one sub-queue per priority, which contains
- * only waiting messages.
+ * only waiting messages. The successors of withdrawn jobs have sub-queues of their own.
  *
  * If a key was served after the first message of a sub-queue became ready, the sub-queue waits for
  * its turn in a second tree, which is in the order of those deliveries. The next message is the
@@ -26,6 +26,7 @@
 #include "queue/backlog/backlog.h"
 #include "queue/backlog/key_plan.h"
 #include "queue/index.h"
+#include "queue/jobs/withdrawn.h"
 #include "queue/message/waiting.h"
 #include "queue/work_steps.h"
 
@@ -102,8 +103,9 @@ struct message_key_group {
     struct map_node in_keys;
     struct subqueue *subqueues;
     uint64_t unacked;
-    uint64_t turn;    /* The number of the key's last turn, or 0. */
-    uint64_t turn_ms; /* The time of that turn, or 0. */
+    uint64_t withdrawn; /* The withdrawn jobs with this key (queue/jobs/withdrawn.h). */
+    uint64_t turn;      /* The number of the key's last turn, or 0. */
+    uint64_t turn_ms;   /* The time of that turn, or 0. */
     /* True if this group is for a single message without a key. `name` is then the
      * message's id. In `fair` mode, all such messages share one group with an empty name. */
     bool is_own;
@@ -266,11 +268,14 @@ find_key(const struct keys *keys, struct name name)
 }
 
 static struct message_key_group *
-add_key(struct keys *keys, struct name name)
+add_key(const struct queue *q, struct name name)
 {
+    struct keys *keys = q->keys;
     struct message_key_group *key = mem_alloc(sizeof *key + name.text.size);
     memset(key, 0, sizeof *key);
     key->is_own = name.is_own;
+    if (q->withdrawn != NULL && !name.is_own)
+        key->withdrawn = withdrawn_count_key(q, name.text, UINT64_MAX);
     key->size = (uint8_t)name.text.size;
     memcpy(key->name, name.text.data, name.text.size);
     uint64_t hash = map_hash(key->name, key->size);
@@ -309,7 +314,19 @@ free_if_unused(struct keys *keys, struct message_key_group *key)
 static bool
 has_capacity(const struct queue *q, const struct message_key_group *key)
 {
-    return key->unacked < q->keys->limit || key->is_own;
+    if (q->keys->mode == KEY_MODE_ORDERED)
+        return key->withdrawn == 0;
+    return key->unacked + key->withdrawn < q->keys->limit || key->is_own;
+}
+
+/* Works like has_capacity() for a key that has no group. */
+static bool
+absent_key_has_capacity(const struct queue *q, struct slice key)
+{
+    if (q->withdrawn == NULL || !keys_are_limited(q))
+        return true;
+    uint64_t limit = keys_keep_order(q) ? 1 : setting_effective(q->settings, SETTING_KEY_LIMIT);
+    return withdrawn_count_key(q, key, limit) < limit;
 }
 
 /* m need not be in the index. */
@@ -317,7 +334,8 @@ static bool
 has_blocked_key(const struct message *m)
 {
     const struct message_key_group *key = find_key(m->queue->keys, name_of(m));
-    return key != NULL && (key->is_throttled || !has_capacity(m->queue, key));
+    return key == NULL ? !absent_key_has_capacity(m->queue, message_key(m))
+                       : key->is_throttled || !has_capacity(m->queue, key);
 }
 
 /* Returns the list pointer that refers to the sub-queue for m, or the final NULL
@@ -327,7 +345,8 @@ find_subqueue(const struct keys *keys, struct message_key_group *key, const stru
 {
     struct subqueue **at = &key->subqueues;
     while (*at != NULL && keys->mode != KEY_MODE_ORDERED &&
-           first_of(*at)->fields.priority != m->fields.priority)
+           (first_of(*at)->fields.priority != m->fields.priority ||
+            first_of(*at)->awaits_withdrawn != m->awaits_withdrawn))
         at = &(*at)->next;
     return at;
 }
@@ -398,7 +417,8 @@ is_eligible(const struct queue *q,
             const struct message_key_group *key,
             const struct subqueue *subqueue)
 {
-    return first_of(subqueue)->state == MESSAGE_WAITING && has_capacity(q, key) &&
+    const struct message *first = first_of(subqueue);
+    return first->state == MESSAGE_WAITING && !first->awaits_withdrawn && has_capacity(q, key) &&
            !key->is_throttled;
 }
 
@@ -408,7 +428,8 @@ sort_key_of(const struct queue *q,
             const struct subqueue *subqueue)
 {
     const struct message *m = first_of(subqueue);
-    uint64_t unacked = key_mode_is_fair(q->keys->mode) && !key->is_own ? key->unacked : 0;
+    uint64_t unacked =
+        key_mode_is_fair(q->keys->mode) && !key->is_own ? key->unacked + key->withdrawn : 0;
     return (struct sort_key){unacked * MESSAGE_PRIORITIES + m->fields.priority,
                              m->ready_ms <= key->turn_ms ? key->turn : 0, m->ready_ms, m->order,
                              m->id};
@@ -511,7 +532,7 @@ keys_enter(struct queue *q, struct message *m)
     struct keys *keys = keys_of(q);
     struct message_key_group *key = m->key != NULL ? m->key : find_key(keys, name_of(m));
     if (key == NULL) {
-        key = add_key(keys, name_of(m));
+        key = add_key(q, name_of(m));
         /* The index has forgotten the turn of a key whose whole backlog was on disk. The key would
          * otherwise go first after each page-in. */
         if (q->key_plan != NULL && key_mode_is_fair(keys->mode) && !key->is_own &&
@@ -544,7 +565,7 @@ keys_leave(struct queue *q, struct message *m, const struct message_position *to
         (stays ? to->state != MESSAGE_WAITING : to->removal == REMOVED_ACKED))
         take_turn(q, key);
     /* The key's messages that are missing from the index have no other way to be reported. */
-    if (key->unacked + 1 == keys->limit && m->state != MESSAGE_WAITING &&
+    if (key->unacked + key->withdrawn + 1 == keys->limit && m->state != MESSAGE_WAITING &&
         q->waiting_changes != NULL && !keys_are_indexed(q))
         waiting_report_all(q->waiting_changes);
     if (stays)
@@ -562,13 +583,29 @@ keys_set_throttled(struct queue *q, struct slice key, bool is_throttled)
     struct keys *keys = keys_of(q);
     struct message_key_group *group = find_key(keys, (struct name){false, key});
     if (group == NULL)
-        group = add_key(keys, (struct name){false, key});
+        group = add_key(q, (struct name){false, key});
     keys->throttled = keys->throttled - group->is_throttled + is_throttled;
     group->is_throttled = is_throttled;
     update_eligible(q, group);
     free_if_unused(keys, group);
     if (!is_throttled && q->waiting_changes != NULL &&
         (keys_allow_overtaking(q) || !keys_are_indexed(q)))
+        waiting_report_all(q->waiting_changes);
+}
+
+void
+keys_count_withdrawn(struct queue *q, struct slice key, uint64_t sign)
+{
+    if (q->keys == NULL || key.size == 0)
+        return;
+    struct message_key_group *group = find_key(q->keys, (struct name){false, key});
+    if (group != NULL) {
+        group->withdrawn += sign;
+        update_eligible(q, group);
+    } else if (q->key_plan != NULL) {
+        key_plan_touch(q, key);
+    }
+    if (q->waiting_changes != NULL && !keys_are_indexed(q))
         waiting_report_all(q->waiting_changes);
 }
 
@@ -611,8 +648,8 @@ keys_mode_changed(struct queue *q, enum key_mode old)
     }
 }
 
-/* A change of key-limit affects only the message keys that have messages in flight, so
- * only those keys are visited. */
+/* A change of key-limit affects only the message keys that have messages in flight or withdrawn
+ * jobs, so only those keys are visited. */
 void
 keys_limit_changed(struct queue *q)
 {
@@ -620,6 +657,9 @@ keys_limit_changed(struct queue *q)
         return;
     q->keys->limit = limit_of(q);
     update_all_in_flight(q);
+    for (const struct withdrawn_job *job = withdrawn_first(q, 0); job != NULL;
+         job = withdrawn_next(job))
+        keys_count_withdrawn(q, job->fields.key, 0);
     if (q->waiting_changes != NULL)
         waiting_report_all(q->waiting_changes); /* See keys_allow_overtaking(). */
 }
@@ -848,7 +888,8 @@ keys_ready(const struct queue *q, uint64_t now_ms)
         if (m == NULL || backlog_precedes(shared, m))
             return NULL;
         /* The index may still lack the first messages of the other keys. */
-        keys->is_interrupted = has_blocked_key(m) || is_behind_own_key(q, m, now_ms);
+        keys->is_interrupted =
+            m->awaits_withdrawn || has_blocked_key(m) || is_behind_own_key(q, m, now_ms);
         return keys->is_interrupted ? NULL : m;
     }
     const struct subqueue *next = first_ready(q, &keys->eligible, shared, now_ms);
@@ -862,7 +903,8 @@ bool
 keys_had_turn(const struct message *m)
 {
     const struct message_key_group *key = m->key;
-    return key != NULL && !key->is_own && (key->unacked > 0 || m->ready_ms <= key->turn_ms);
+    return key != NULL && !key->is_own &&
+           (key->unacked + key->withdrawn > 0 || m->ready_ms <= key->turn_ms);
 }
 
 bool
@@ -879,7 +921,8 @@ keys_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now
         return NULL;
     const struct tree_node *next = tree_next(find_member(q->keys, m->key->subqueues, m));
     struct message *beside = next == NULL ? NULL : keys_member_message(next);
-    if (beside == NULL || beside->state != MESSAGE_WAITING || beside->ready_ms > now_ms)
+    if (beside == NULL || beside->state != MESSAGE_WAITING || beside->ready_ms > now_ms ||
+        beside->awaits_withdrawn)
         return NULL;
     bool is_behind_shared = backlog_precedes(backlog_first_shared(q, now_ms), beside);
     return is_behind_shared || is_behind_own_key(q, beside, now_ms) ? NULL : beside;
@@ -891,7 +934,7 @@ is_behind_more_urgent(const struct message *m, uint64_t now_ms)
 {
     for (const struct subqueue *other = m->key->subqueues; other != NULL; other = other->next)
         if (first_of(other)->fields.priority < m->fields.priority &&
-            first_of(other)->ready_ms <= now_ms)
+            first_of(other)->ready_ms <= now_ms && !first_of(other)->awaits_withdrawn)
             return true;
     return false;
 }
@@ -938,7 +981,8 @@ bool
 keys_have_capacity(const struct message *m)
 {
     const struct message_key_group *key = find_key(m->queue->keys, name_of(m));
-    return key == NULL || has_capacity(m->queue, key);
+    return key == NULL ? absent_key_has_capacity(m->queue, message_key(m))
+                       : has_capacity(m->queue, key);
 }
 
 /* --- Inspection for diagnostics --- */
@@ -948,7 +992,9 @@ static uint64_t
 free_slots(const struct keys *keys, const struct message_key_group *key)
 {
     uint64_t limit = keys->mode == KEY_MODE_ORDERED ? 1 : keys->limit;
-    return key == NULL ? limit : key->is_own ? UINT64_MAX : excess_u64(limit, key->unacked);
+    return key == NULL   ? limit
+           : key->is_own ? UINT64_MAX
+                         : excess_u64(limit, key->unacked + key->withdrawn);
 }
 
 static uint64_t
@@ -1016,6 +1062,14 @@ keys_count_startable(const struct queue *q, uint64_t now_ms)
 }
 
 bool
+keys_is_throttled(const struct queue *q, struct slice key)
+{
+    const struct message_key_group *group =
+        q->keys == NULL ? NULL : find_key(q->keys, (struct name){false, key});
+    return group != NULL && group->is_throttled;
+}
+
+bool
 keys_have_differed(const struct queue *q)
 {
     return q->keys != NULL && q->keys->have_differed;
@@ -1036,13 +1090,14 @@ keys_is_blocked(const struct queue *q, struct slice key, uint64_t order, uint64_
 {
     const struct message_key_group *group =
         q->keys == NULL ? NULL : find_key(q->keys, (struct name){false, key});
-    if (group != NULL && group->is_throttled)
+    if (group == NULL ? !absent_key_has_capacity(q, key)
+                      : group->is_throttled || !has_capacity(q, group))
         return true;
     if (!keys_keep_order(q))
-        return group != NULL && !has_capacity(q, group);
+        return false;
     const struct message *first = group == NULL ? NULL : first_of(group->subqueues);
     if (first != NULL && first->order < order &&
-        (first->state != MESSAGE_WAITING || first->ready_ms > now_ms))
+        (first->state != MESSAGE_WAITING || first->ready_ms > now_ms || first->awaits_withdrawn))
         return true;
     return backlog_delay_before(q, key, order) != NULL;
 }

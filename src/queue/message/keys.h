@@ -15,6 +15,9 @@
  * loads a snapshot begins a new round. Each update is O(log n). A queue that does not use keys has no index.
  * The mode can change only while the queue is empty, or from `none` to `auto`.
  *
+ * A withdrawn job (queue/jobs/withdrawn.h) counts as a message in flight. Its successor holds back
+ * other messages only in an `ordered` queue.
+ *
  * In any mode, the leader can block a key that has reached key-delivery-rate.
  *
  * A `fair` queue gets its index when the first message with a key arrives, so that the mode costs
@@ -93,6 +96,10 @@ bool keys_index_earlier(const struct queue *q);
  * release all keys when it resigns. */
 void keys_set_throttled(struct queue *q, struct slice key, bool is_throttled);
 
+/* Updates the index after a withdrawn job with this key was added (sign 1) or removed
+ * (UINT64_MAX). The key may be empty. */
+void keys_count_withdrawn(struct queue *q, struct slice key, uint64_t sign);
+
 /* Updates the queue's message key index after a key segment of this message key
  * (queue/backlog/backlog.h) was created, changed or removed. */
 void keys_segment_changed(struct queue *q, struct slice key);
@@ -145,6 +152,9 @@ bool keys_have_capacity(const struct message *m);
  * sample. */
 uint64_t keys_count_startable(const struct queue *q, uint64_t now_ms);
 
+/* Returns true if keys_set_throttled() has blocked this message key. */
+bool keys_is_throttled(const struct queue *q, struct slice key);
+
 /* Returns true if the index has had messages with different keys, now or earlier. */
 bool keys_have_differed(const struct queue *q);
 
@@ -157,7 +167,8 @@ bool keys_is_blocked(const struct queue *q, struct slice key, uint64_t order, ui
 
 /* Returns the resident messages with this message key and priority in delivery order, or
  * NULL if there are none. The tree contains waiting messages. If key-mode is `ordered`, it
- * also contains in-flight messages, and `priority` is ignored. */
+ * also contains in-flight messages, and `priority` is ignored. Otherwise it lacks the successors of
+ * withdrawn jobs. */
 const struct tree *keys_members(const struct queue *q, struct slice key, uint8_t priority);
 
 /* Returns the message at a node of a tree from keys_members(). */

@@ -17,6 +17,7 @@
  * does not contain the outcome. It contains the messages' new order numbers (their
  * places in the delivery order), which only the leader can determine. */
 #include "queue/message/requeue.h"
+#include "queue/jobs/withdrawn.h"
 #include "queue/message/capacity.h"
 
 #include "base/limits.h"
@@ -393,6 +394,7 @@ end_as(struct state *s, struct session *x, enum msg_history_kind kind, struct re
     how->blame = BLAME_NONE;
     return_unacked(s, x, true, how);
     return_unacked(s, x, false, how);
+    withdrawn_end_session(s, x);
     index_remove_session(x);
     struct undo_record *undo = undo_log_add(s, UNDO_SESSION_GONE);
     if (undo != NULL)

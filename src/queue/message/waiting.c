@@ -11,7 +11,9 @@
 
 #include "base/minmax.h"
 #include "queue/backlog/backlog.h"
+#include "queue/index.h"
 #include "queue/message/keys.h"
+#include "queue/work_steps.h"
 
 static struct message *
 message_of(const struct tree_node *node)
@@ -75,6 +77,19 @@ waiting_remove(struct queue *q, struct message *m)
     tree_remove(&q->waiting, &m->in_waiting);
 }
 
+void
+waiting_set_awaits_withdrawn(struct message *m, bool awaits)
+{
+    const struct message_position same = message_position(m);
+    if (m->key != NULL)
+        keys_leave(m->queue, m, &same);
+    m->awaits_withdrawn = awaits;
+    if (m->key != NULL)
+        keys_enter(m->queue, m);
+    if (m->queue->waiting_changes != NULL)
+        waiting_report(m->queue->waiting_changes, m);
+}
+
 /* A snapshot stores most messages in delivery order. While a snapshot is loaded, a
  * comparison with the tree's last node is therefore usually enough. */
 bool
@@ -108,6 +123,8 @@ waiting_ready(const struct queue *q, uint64_t now_ms)
     if (keys_are_active(q))
         return keys_ready(q, now_ms);
     struct message *m = waiting_due(q, NULL, now_ms);
+    for (; m != NULL && m->awaits_withdrawn; m = waiting_due(q, m, now_ms))
+        *q->work_steps += 1;
     if (m == NULL || (q->counts.paged > 0 &&
                       backlog_precedes(backlog_first_due(q, slice_of(NULL, 0), now_ms), m)))
         return NULL;
@@ -125,7 +142,7 @@ waiting_ready_in_batch(const struct queue *q, const struct message *m, uint64_t 
 bool
 waiting_may_be_unacked(const struct message *m)
 {
-    return !keys_are_active(m->queue) || keys_have_capacity(m);
+    return !m->awaits_withdrawn && (!keys_are_active(m->queue) || keys_have_capacity(m));
 }
 
 uint64_t
@@ -255,5 +272,6 @@ waiting_from(const struct queue *q, uint8_t priority, struct waiting_place place
 bool
 waiting_key_allows(const struct message *m, uint64_t now_ms)
 {
-    return m->fields.key_size == 0 || !keys_are_used(m->queue) || keys_is_next(m, now_ms);
+    return !m->awaits_withdrawn &&
+           (m->fields.key_size == 0 || !keys_are_used(m->queue) || keys_is_next(m, now_ms));
 }

@@ -148,4 +148,8 @@ struct message *waiting_from(const struct queue *q, uint8_t priority, struct wai
  * keys_allow_overtaking(). */
 bool waiting_key_allows(const struct message *m, uint64_t now_ms);
 
+/* Changes message.awaits_withdrawn (queue/jobs/withdrawn.h) in a waiting message. No function here
+ * selects a message for delivery while that is set. */
+void waiting_set_awaits_withdrawn(struct message *m, bool awaits);
+
 #endif

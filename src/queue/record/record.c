@@ -12,6 +12,7 @@
 #include "queue/fence.h"
 #include "queue/import.h"
 #include "queue/jobs/schedule.h"
+#include "queue/jobs/withdrawn.h"
 #include "queue/message/drops.h"
 #include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
@@ -466,6 +467,13 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
     case RECORD_RESCHEDULE:
         code_uuid(c, &record->message.id);
         CODE_U64(c, record->message.ready_ms);
+        return ST_OK;
+    case RECORD_WITHDRAWN_SET:
+        CODE_WITH(c, withdrawn_encode, withdrawn_decode, &record->withdrawn);
+        return ST_OK;
+    case RECORD_WITHDRAWN_END:
+        CODE_U64(c, record->withdrawn.session);
+        code_uuid(c, &record->withdrawn.id);
         return ST_OK;
     case RECORD_JOBS_DELETE:
         code_rest(c, &record->jobs);

@@ -23,6 +23,7 @@
 #define HF_QUEUE_RECORD_H
 
 #include "queue/jobs/schedule_fields.h"
+#include "queue/jobs/withdrawn_fields.h"
 #include "queue/number.h"
 #include "queue/policy_fields.h"
 #include "queue/record/format_version.h"
@@ -73,6 +74,7 @@ struct record {
         struct queue_task task;
         struct record_task_step step;
         struct schedule_fields schedule;
+        struct withdrawn_fields withdrawn;
         struct subscription_fields subscription;
         struct record_feed feed;
         /* For MATCHES, a bitmap of the subscriptions whose filters match, in 1 to MATCHES_BYTES

@@ -10,6 +10,7 @@
 #include "queue/import.h"
 #include "queue/jobs/job_index.h"
 #include "queue/jobs/schedule.h"
+#include "queue/jobs/withdrawn.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 #include "queue/message/outcomes.h"
@@ -399,6 +400,10 @@ fields_are_valid(const struct record *record)
         return return_is_valid(&record->back);
     case RECORD_RESCHEDULE:
         return is_time(record->message.ready_ms);
+    case RECORD_WITHDRAWN_SET:
+        return withdrawn_is_valid(&record->withdrawn);
+    case RECORD_WITHDRAWN_END:
+        return record->withdrawn.session < RECORD_NUMBER_LIMIT;
     case RECORD_JOBS_DELETE:
         return is_bulk_count(job_deletions_count(record->jobs));
     case RECORD_DEDUPS_FORGET:

@@ -15,6 +15,7 @@
 #include "queue/events.h"
 #include "queue/jobs/job_index.h"
 #include "queue/jobs/schedule.h"
+#include "queue/jobs/withdrawn.h"
 #include "queue/message/dedup.h"
 #include "queue/message/producer.h"
 #include "queue/policy.h"
@@ -98,7 +99,7 @@ digest_queue(const struct queue *q)
     }
     if (q->metadata != NULL)
         h = digest_mix_bytes(h, blob_slice(q->metadata));
-    h = digest_tasks(h, q);
+    h = digest_withdrawn(digest_tasks(h, q), q);
     if (q->topic != NULL)
         h = digest_topic(h, q->topic);
     h = digest_mix(h, q->next_session);

@@ -70,6 +70,7 @@ enum snapshot_frame {
     SNAPSHOT_NEXT_BIN = 45,
     SNAPSHOT_BIN = 46,          /* A bin of the trash, in place of SNAPSHOT_QUEUE. */
     SNAPSHOT_EXTREMES = 50,     /* The extremes of the preceding queue (queue/stats_extremes.h). */
+    SNAPSHOT_WITHDRAWN = 55,    /* A withdrawn job of the preceding queue. */
     SNAPSHOT_TRASH_STATUS = 56, /* Contains state.trash.status, unless that is 0. */
 };
 

@@ -8,6 +8,7 @@
  * exist, and it must be unique. The state therefore always satisfies its invariants and
  * can be freed at any point. The digest in the trailer and the CRC of each body detect
  * the remaining corruption. */
+#include "queue/jobs/withdrawn.h"
 #include "queue/message/drops.h"
 #include "queue/policy.h"
 #include "queue/snapshot/snapshot_write.h"
@@ -558,7 +559,8 @@ queues_are_complete(const struct state *s)
 {
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (job_index_find_fault(q) != NULL)
+        if (job_index_find_fault(q) != NULL ||
+            (q->withdrawn != NULL && withdrawn_find_fault(q) != NULL))
             return false;
         for (const struct message *m = leased_first(q); m != NULL; m = leased_next(m))
             if (m->delivery.lease == 0)
@@ -638,6 +640,8 @@ load_frame(struct snapshot_loader *l, struct slice unit)
         return snapshot_event_get(s, &r);
     case SNAPSHOT_EXTREMES:
         return snapshot_extremes_get(l->queue, &r);
+    case SNAPSHOT_WITHDRAWN:
+        return snapshot_withdrawn_get(l->queue, &r);
     case SNAPSHOT_NOTIFIED:
         return snapshot_notified_get(l->queue, &r);
     case SNAPSHOT_METADATA:

@@ -23,6 +23,7 @@
 #include "queue/index.h"
 #include "queue/jobs/job_index.h"
 #include "queue/jobs/schedule.h"
+#include "queue/jobs/withdrawn.h"
 #include "queue/message/dedup.h"
 #include "queue/message/drops.h"
 #include "queue/message/ledger.h"
@@ -303,6 +304,11 @@ write_queue(struct snapshot *snapshot, const struct queue *q)
     for (uint32_t i = 0; q->tasks != NULL && i < q->tasks->count; i++) {
         task_encode(b, &q->tasks->all[i]);
         write_frame(snapshot, SNAPSHOT_TASK, slice_of(NULL, 0));
+    }
+    for (const struct withdrawn_job *job = withdrawn_first(q, 0); job != NULL;
+         job = withdrawn_next(job)) {
+        withdrawn_encode(b, &job->fields);
+        write_frame(snapshot, SNAPSHOT_WITHDRAWN, slice_of(NULL, 0));
     }
     write_history(snapshot, q, false);
     write_history(snapshot, q, true);

@@ -448,6 +448,8 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_RESCHEDULE:
         return fit_reschedule(q, &record->message);
     case RECORD_JOBS_DELETE:
+    case RECORD_WITHDRAWN_SET:
+    case RECORD_WITHDRAWN_END:
         return true;
     case RECORD_BIN_EDIT:
         record->bin_edit.restored_to %= fit->state->next_queue;

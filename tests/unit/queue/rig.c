@@ -470,6 +470,8 @@ rig_sample(enum record_type type)
         record.outcomes = slice_of(empty_chunk, sizeof empty_chunk);
     } else if (type == RECORD_REASON || type == RECORD_DISCARD_REASON) {
         record.reason.text = slice_from_text("?"); /* The shortest valid text. */
+    } else if (type == RECORD_WITHDRAWN_SET) {
+        record.withdrawn = (struct withdrawn_fields){.session = 4, .delivered_ms = 7000};
     } else if (type == RECORD_JOBS_DELETE) {
         record.jobs = slice_of("twelve bytes\0\1a", JOB_HASH_BYTES + 3);
     } else if (type == RECORD_DEDUPS_FORGET || type == RECORD_TOPIC_TRIM) {
