@@ -54,21 +54,23 @@ _Static_assert(RAFT_VERSION_NUMBER == 2201, "review the workarounds in docs/inte
  * It exceeds RLOG_INFLIGHT_ENTRIES, so that the log still contains the last entry that
  * a peer with entries in flight has acknowledged, its match index (rule G4 in
  * docs/internals/raft.md). */
-#define RLOG_TRAILING_ENTRIES (2 * RLOG_INFLIGHT_ENTRIES)
+#define RLOG_TRAILING_ENTRIES        (2 * RLOG_INFLIGHT_ENTRIES)
 /* The maximum number of entries that stay in the log although a snapshot covers them.
  * They must also fit in LIMIT_TRAILING_BYTES. Only needed_by_peers() can exceed both. */
-#define RLOG_TRAILING_MAX     32768
+#define RLOG_TRAILING_MAX            32768
 /* The limit on the payloads of the last RLOG_TRAILING_ENTRIES entries while no disk is full (rule
  * PAD in docs/internals/raft.md). */
-#define RLOG_PAD_BYTES        (16 * LIMIT_TRAILING_BYTES)
-#define RLOG_SNAPSHOT_WINDOW  (4u * LIMIT_SNAPSHOT_CHUNK)
-#define RLOG_PEERS_MAX        16
+#define RLOG_PAD_BYTES               (16 * LIMIT_TRAILING_BYTES)
+#define RLOG_SNAPSHOT_WINDOW         (4u * LIMIT_SNAPSHOT_CHUNK)
+/* A standby may be far away, and no commit waits behind its chunks. */
+#define RLOG_STANDBY_SNAPSHOT_WINDOW (4 * RLOG_SNAPSHOT_WINDOW)
+#define RLOG_PEERS_MAX               16
 /* The minimum interval between two RAFT_TIMEOUT events. It keeps an overdue timer of
  * the Raft library from firing continuously (rule G8 in docs/internals/raft.md). */
-#define RLOG_TIMEOUT_PAUSE_MS 5
+#define RLOG_TIMEOUT_PAUSE_MS        5
 /* A frame is rejected if its term exceeds this node's term by more than this. No real
  * cluster gets so far ahead, and the limit prevents the term from overflowing. */
-#define RLOG_TERM_AHEAD_MAX   (UINT64_C(1) << 32)
+#define RLOG_TERM_AHEAD_MAX          (UINT64_C(1) << 32)
 
 /* A snapshot that is being sent to a peer. */
 struct rlog_outgoing {
@@ -396,6 +398,14 @@ uint64_t rlog_last_term(const struct rlog *r);
 bool rlog_is_leader(const struct rlog *r);
 /* Returns a server from the Raft library's newest configuration, or NULL. */
 struct raft_server *rlog_server(const struct rlog *r, uint64_t id);
+
+/* Returns true if the newest configuration has this member, and gives it no vote. */
+static inline bool
+rlog_lacks_vote(const struct rlog *r, uint64_t id)
+{
+    const struct raft_server *server = rlog_server(r, id);
+    return server != NULL && server->role != RAFT_VOTER;
+}
 
 /* Returns the id of the current leader, or 0 if it is unknown. */
 uint64_t rlog_known_leader(const struct rlog *r);

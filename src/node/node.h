@@ -14,6 +14,7 @@
 #include "net/net.h"
 #include "node/diagnostics.h"
 #include "node/iteration_watch.h"
+#include "node/keeper.h"
 #include "node/keyring.h"
 #include "node/progress.h"
 #include "node/sd_notify.h"
@@ -87,6 +88,7 @@ struct node {
     uv_signal_t signals[3];
     struct disk *disk;
     struct store_thread *stores[STORE_KINDS];
+    struct node_keeper keeper;
     struct replica *replica;
     struct cluster *cluster;
     struct net *net;

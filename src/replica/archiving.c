@@ -197,7 +197,9 @@ archiving_begin_iteration(struct replica *r)
 {
     struct storage *s = &r->stores[STORE_ARCHIVE];
     storage_begin_iteration(r, s);
-    r->archiving.relies_on_peers = s->is_stalled && is_majority_complete(r, false);
+    /* A standby falls behind instead, because it must outlast its peers. */
+    r->archiving.relies_on_peers =
+        s->is_stalled && !standby_is_self(r) && is_majority_complete(r, false);
     if (r->archiving.listing != NULL)
         continue_listing(r);
 }

@@ -46,7 +46,8 @@ catch_up_hold_cb(void *ctx, uint64_t index)
     rlog_get_status(r->rlog, &log);
     c->step = CATCH_UP_IDLE;
     /* The appends that the node's own snapshot covers are already synced. */
-    if (c->offered.size == 0 || log.last_index == log.snapshot_index ||
+    bool has_appends = c->offered.size > 0 && log.last_index != log.snapshot_index;
+    if (!(has_appends || standby_must_prepare(r)) ||
         !storage_activate(&r->stores[STORE_BACKLOG], true)) {
         catch_up_close(r);
         return false;
@@ -54,7 +55,7 @@ catch_up_hold_cb(void *ctx, uint64_t index)
     listed_segments_sort((void *)c->offered.data, c->offered.size / sizeof(struct listed_segment));
     c->step = CATCH_UP_SEARCHING;
     c->index = index;
-    c->needed_index = min_u64(log.last_index, index);
+    c->needed_index = has_appends ? min_u64(log.last_index, index) : r->last_applied;
     replica_event(r, "snapshot.held", index);
     return true;
 }
@@ -120,17 +121,6 @@ begin_sync(struct replica *r)
     storage_sync(&r->stores[STORE_BACKLOG]);
 }
 
-static bool
-has_connected_leader(const struct replica *r)
-{
-    struct rlog_status log;
-    rlog_get_status(r->rlog, &log);
-    for (uint32_t i = 0; i < log.peer_count; i++)
-        if (log.peers[i].id == log.leader)
-            return log.peers[i].is_connected;
-    return false;
-}
-
 /* Returns true if the sync has lasted for the grace period. Time without a leader does
  * not count, because the cluster would gain nothing from an installation then. */
 static bool
@@ -140,7 +130,7 @@ has_stalled(struct replica *r)
     uint64_t elapsed_ms = r->now_ms > c->checked_ms ? r->now_ms - c->checked_ms : 0;
     c->checked_ms = r->now_ms;
     /* A longer interval means that this process was suspended. */
-    if (elapsed_ms < r->election_ms && has_connected_leader(r))
+    if (elapsed_ms < r->election_ms && replica_has_connected_leader(r))
         c->stalled_ms += elapsed_ms;
     return c->grace_ms != 0 && c->stalled_ms >= c->grace_ms;
 }
@@ -155,16 +145,15 @@ log_incomplete(struct replica *r)
 }
 
 static void
-try_install(struct replica *r)
+watch_sync(struct replica *r)
 {
     bool is_synced = storage_is_synced(&r->stores[STORE_BACKLOG]);
     if (!is_synced && !has_stalled(r))
         return;
     if (!is_synced)
         log_incomplete(r);
-    r->catch_up.step = CATCH_UP_IDLE;
+    r->catch_up.step = CATCH_UP_KEEPING;
     r->catch_up.stalled_ms = 0;
-    rlog_install_held(r->rlog, r->now_ms);
 }
 
 void
@@ -184,5 +173,9 @@ catch_up_watch(struct replica *r)
     if (c->step == CATCH_UP_APPLYING && r->last_applied >= c->needed_index)
         begin_sync(r);
     else if (c->step == CATCH_UP_SYNCING)
-        try_install(r);
+        watch_sync(r);
+    if (c->step == CATCH_UP_KEEPING && standby_prepare_install(r)) {
+        c->step = CATCH_UP_IDLE;
+        rlog_install_held(r->rlog, r->now_ms);
+    }
 }

@@ -5,7 +5,9 @@
  * messages, so the node could otherwise give up a copy that a commit has relied on.
  *
  *        snapshot complete             found            applied           synced
- *   IDLE -----------------> SEARCHING ------> APPLYING --------> SYNCING -------> install
+ *   IDLE -----------------> SEARCHING ------> APPLYING --------> SYNCING -------> KEEPING --> install
+ *
+ * In KEEPING, a complete standby copies its data directory (replica/standby.h). Other nodes do nothing.
  *
  * The node may not know which of its entries are committed, and the leader's log no longer reaches
  * back to them. The node therefore searches its unapplied entries for the last PAGE_OUT record
@@ -35,6 +37,7 @@ enum catch_up_step {
     CATCH_UP_SEARCHING,
     CATCH_UP_APPLYING,
     CATCH_UP_SYNCING,
+    CATCH_UP_KEEPING,
 };
 
 struct catch_up {

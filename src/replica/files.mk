@@ -19,5 +19,7 @@ src_replica_libreplica_a_SOURCES = \
 	src/replica/serving.c \
 	src/replica/snapshot.c src/replica/snapshot.h \
 	src/replica/space.c \
+	src/replica/standby.c src/replica/standby.h \
+	src/replica/standby_lag.c src/replica/standby_lag.h \
 	src/replica/status.c \
 	src/replica/storage.c src/replica/storage.h

@@ -12,6 +12,8 @@
 #include "replica/paging.h"
 #include "replica/replica.h"
 #include "replica/snapshot.h"
+#include "replica/standby.h"
+#include "replica/standby_lag.h"
 
 /* The phases through which a node passes from follower to serving leader. replica.h has
  * the diagram. */
@@ -81,6 +83,8 @@ struct replica {
     struct archiving archiving;
     struct paging paging;
     struct catch_up catch_up;
+    struct standby standby;
+    struct standby_records standbys;
     struct backlog_pins pins;
     struct replica_callbacks callbacks;
     uint64_t id;
@@ -141,6 +145,8 @@ void replica_log(struct replica *r, const char *name, const char *format, ...) P
 void replica_event(struct replica *r, const char *name, uint64_t index);
 /* Sends a peer a frame without log entries. */
 void replica_send(struct replica *r, uint64_t peer, uint8_t kind, struct slice body);
+/* Returns true if this node knows another node to be the leader, and has a link to it. */
+bool replica_has_connected_leader(const struct replica *r);
 /* Starts loading the newest snapshot, as rlog_callbacks.restore_cb. At startup it loads
  * the snapshot completely. Later it returns ST_AGAIN, and replica_continue_restoring()
  * does the work. */

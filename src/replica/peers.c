@@ -25,6 +25,18 @@ update_voters(struct replica *r)
     r->voters_version = rlog_members_generation(r->rlog);
     (void)rlog_newest_members(r->rlog, &members);
     cluster_clock_set_voters(&r->time, &members);
+    standby_lag_set_members(r, &members);
+}
+
+bool
+replica_has_connected_leader(const struct replica *r)
+{
+    struct rlog_status log;
+    rlog_get_status(r->rlog, &log);
+    for (uint32_t i = 0; i < log.peer_count; i++)
+        if (log.peers[i].id == log.leader)
+            return log.peers[i].is_connected;
+    return false;
 }
 
 static void
@@ -166,6 +178,7 @@ replica_peer_up(struct replica *r, uint64_t peer, uint64_t now_ms)
     send_time(r, peer, now_ms);
     consistency_up(&r->consistency, peer);
     send_applied_hash(r, peer);
+    standby_lag_set_link(r, peer, true);
     gateway_leader_peer_up(r->gateway_leader, peer);
     gateway_peer_up(r->gateway, peer);
     rlog_peer_up(r->rlog, peer, now_ms);
@@ -176,6 +189,7 @@ replica_peer_down(struct replica *r, uint64_t peer, bool was_refused, uint64_t n
 {
     cluster_clock_down(&r->time, peer);
     consistency_down(&r->consistency, peer);
+    standby_lag_set_link(r, peer, false);
     gateway_leader_peer_down(r->gateway_leader, peer, was_refused, now_ms);
     rlog_peer_down(r->rlog, peer, was_refused, now_ms);
 }
@@ -191,6 +205,8 @@ replica_receive(struct replica *r, uint64_t peer, uint8_t kind, struct blob *bod
         return leader_change_receive(r, blob_slice(body));
     if (kind == KEY_USE_FRAME)
         return key_use_receive(r, blob_slice(body));
+    if (kind == STANDBY_FRAME)
+        return standby_lag_receive(r, peer, blob_slice(body));
     if (kind == ARCHIVE_FRAME)
         return storage_receive(r, STORE_ARCHIVE, peer, body);
     if (kind == BACKLOG_FRAME)

@@ -332,6 +332,7 @@ replica_open(const struct replica_options *options,
     r->restore.opened_ms = own_wall_ms;
     r->restore.replay_bytes = rlog_log_bytes(r->rlog);
     r->restore.is_open = true;
+    standby_open(r, &options->keeper);
     *ret_replica = r;
     return ST_OK;
 }
@@ -405,6 +406,8 @@ replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms)
     if (r->stores[STORE_ARCHIVE].is_active)
         archiving_watch(r);
     key_use_tick(r);
+    standby_watch(r);
+    standby_lag_tick(r);
     serving_begin_iteration(r);
 }
 

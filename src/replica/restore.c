@@ -38,6 +38,7 @@ install_state(struct replica *r, struct state *fresh)
     r->restore.total += r->restore.is_open;
     archiving_restored(r);
     paging_restored(r);
+    standby_restored(r);
     replica_event(r, "snapshot.restored", index);
 }
 

@@ -19,6 +19,7 @@
 #include "raft/offline/init.h"
 #include "raft/rlog.h"
 #include "replica/consistency.h"
+#include "replica/standby_lag.h"
 #include "server/listeners.h"
 #include "store/disk/thread.h"
 #include "store/frame.h"
@@ -48,11 +49,20 @@ wakeup_cb(uv_async_t *wakeup)
     disk_deliver(n->disk, replica_rlog(n->replica), node_now_ms());
 }
 
+static bool
+supports_frame(const struct node *n, uint64_t peer, uint8_t kind)
+{
+    struct cluster_peer_info info;
+    return kind != STANDBY_FRAME ||
+           (cluster_peer(n->cluster, peer, &info) == ST_OK &&
+            cluster_feature_format_version(info.features) >= STANDBY_FRAME_VERSION);
+}
+
 static void
 send_cb(void *ctx, uint64_t peer, const struct rlog_frame *frame)
 {
     struct node *n = ctx;
-    if (n->cluster != NULL)
+    if (n->cluster != NULL && supports_frame(n, peer, frame->kind))
         cluster_send(n->cluster, peer, frame);
 }
 
@@ -316,6 +326,7 @@ open_replica(struct node *n)
             },
         .stores = {[STORE_ARCHIVE] = store_thread_worker(n->stores[STORE_ARCHIVE]),
                    [STORE_BACKLOG] = store_thread_worker(n->stores[STORE_BACKLOG])},
+        .keeper = node_keeper_open(&n->keeper, &n->loop, c->data_dir),
         .snapshot_bytes = node_snapshot_bytes(n),
         .history_random = history_random,
     };
@@ -482,7 +493,8 @@ node_close(struct node *n)
     }
     replica_close(n->replica);
     n->replica = NULL;
-    /* Close the stores before the disk, while the data directory is still locked. */
+    /* Close the keeper and the stores before the disk, while the data directory is still locked. */
+    node_keeper_close(&n->keeper);
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
         store_thread_close(n->stores[kind]);
     if (disk_close(n->disk, !n->is_failed) != ST_OK)

@@ -1,8 +1,9 @@
 /* Fetches missing segments from peers, and serves segments to them.
  *
- * A node requests one chunk of a segment at a time, so Raft traffic on the same
- * connection waits behind at most one chunk. The request includes the segment's size
- * and checksum, and the peer verifies its file before it sends the first chunk.
+ * A voter requests one chunk of a segment at a time, so Raft traffic on the same
+ * connection waits behind at most one chunk. A standby requests chunks ahead (prefetch.c).
+ * The request includes the segment's size and checksum, and the peer verifies its file
+ * before it sends the first chunk.
  *
  * If there is no local file, chunks are written directly to a new file. Messages from
  * new log entries may be appended to that file at the same time. An existing file is
@@ -36,8 +37,7 @@
 /* NOLINTNEXTLINE(misc-redundant-expression) */
 _Static_assert(STORE_CHUNK_BYTES <= STORE_BUFFER_BYTES, "a chunk must fit in the read buffer");
 
-/* Asks the core thread to send a frame to a peer. */
-static void
+void
 fetch_send(struct segment_store *k, uint64_t peer, const struct store_frame *frame)
 {
     struct store_job *job = store_job_new(STORE_JOB_SEND);
@@ -157,8 +157,9 @@ answers_probe(const struct fetch *f, const struct store_frame *frame)
 /* --- Fetching --- */
 
 void
-fetch_stop(struct segment_store *k, const struct stored_segment *s)
+fetch_stop(struct segment_store *k, struct stored_segment *s)
 {
+    prefetch_cancel(k, s);
     if (k->fetch.segment != s)
         return;
     k->fetch.segment = NULL;
@@ -225,6 +226,7 @@ static void
 rewind_fetch(struct segment_store *k)
 {
     struct fetch *f = &k->fetch;
+    prefetch_cancel(k, f->segment);
     f->offset = f->requests = 0;
     f->request_at_ms = k->now_ms;
     bytes_clear(&f->copy);
@@ -274,6 +276,9 @@ receive_chunk(struct segment_store *k, struct slice chunk)
         fetch_later(k, s);
         return;
     }
+    /* After a chunk of another size, the requests ahead have the wrong offsets. */
+    if (chunk.size != STORE_CHUNK_BYTES)
+        prefetch_cancel(k, s);
     f->offset = end;
     f->requests = 0;
     f->request_at_ms = k->now_ms + (k->now_ms < s->wanted_until_ms ? 0 : CHUNK_MS);
@@ -285,22 +290,30 @@ receive_chunk(struct segment_store *k, struct slice chunk)
         next_peer(k, !f->is_merging);
 }
 
+bool
+fetch_is_reply_to(const struct store_frame *frame,
+                  const struct listed_segment *listed,
+                  uint32_t offset)
+{
+    return segment_name_compare(frame->segment.name, listed->name) == 0 &&
+           frame->segment.size_bytes == listed->size_bytes && frame->segment.crc == listed->crc &&
+           frame->offset == offset;
+}
+
 static bool
 is_awaited(const struct fetch *f, uint64_t peer, const struct store_frame *frame)
 {
     if (frame->type == (f->is_merging ? STORE_FRAME_NONE : STORE_FRAME_NO_COPY))
         return false;
     return f->segment != NULL && peer == f->view.peers[f->peers_left - 1] &&
-           segment_name_compare(frame->segment.name, f->listed.name) == 0 &&
-           frame->segment.size_bytes == f->listed.size_bytes &&
-           frame->segment.crc == f->listed.crc && frame->offset == f->offset;
+           fetch_is_reply_to(frame, &f->listed, f->offset);
 }
 
 void
 fetch_receive(struct segment_store *k, uint64_t peer, struct slice body)
 {
     struct store_frame frame;
-    if (store_frame_decode(body, &frame) != ST_OK)
+    if (store_frame_decode(body, &frame) != ST_OK || prefetch_receive(k, peer, &frame, body))
         return;
     if (answers_probe(&k->fetch, &frame) ||
         (k->fetch.requests == 1 && is_awaited(&k->fetch, peer, &frame)))
@@ -331,6 +344,7 @@ fetch_begin(struct segment_store *k, struct stored_segment *s)
                               .had_file = s->file_bytes > 0,
                               .may_exist = !k->view.has_all_peers};
     (void)select_responsive_peer(k);
+    prefetch_adopt(k);
 }
 
 static void
@@ -415,10 +429,24 @@ bypass_silent_peer(struct segment_store *k)
     return true;
 }
 
+/* Handles the prefetched reply to the current request. Returns false if it has not arrived. */
+static bool
+take_prefetched(struct segment_store *k)
+{
+    struct blob *body = prefetch_take(k);
+    if (body == NULL)
+        return false;
+    fetch_receive(k, k->fetch.view.peers[k->fetch.peers_left - 1], blob_slice(body));
+    blob_put(body);
+    return true;
+}
+
 static uint64_t
 request_chunk(struct segment_store *k)
 {
     struct fetch *f = &k->fetch;
+    if (f->requests > 0 && take_prefetched(k))
+        return k->now_ms;
     if (f->requests > 0 && bypass_silent_peer(k))
         return k->now_ms;
     if (k->now_ms < f->request_at_ms)
@@ -432,8 +460,15 @@ request_chunk(struct segment_store *k)
                                      .segment = f->listed,
                                      .offset = f->offset};
     uint64_t peer = f->view.peers[f->peers_left - 1];
-    fetch_send(k, peer, &want);
+    if (f->view.is_standby && f->requests == 1 && !f->is_merging) {
+        prefetch_fill(k);
+    } else {
+        prefetch_reset(k);
+        fetch_send(k, peer, &want);
+    }
     f->request_at_ms = k->now_ms + REPLY_MS;
+    if (take_prefetched(k))
+        return k->now_ms;
     if (!is_silent(k, peer))
         return f->request_at_ms;
     probe_silent_peers(k);

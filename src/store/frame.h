@@ -7,9 +7,11 @@
 
 /* The frame kinds that distinguish each store's frames from other traffic between nodes.
  * They are above CLUSTER_FRAME_USER. */
-#define ARCHIVE_FRAME     69
-#define BACKLOG_FRAME     72
-#define STORE_CHUNK_BYTES LIMIT_SNAPSHOT_CHUNK
+#define ARCHIVE_FRAME           69
+#define BACKLOG_FRAME           72
+#define STORE_CHUNK_BYTES       LIMIT_SNAPSHOT_CHUNK
+/* The most requests that a standby sends ahead of the replies. */
+#define STORE_PREFETCH_REQUESTS 256
 
 enum store_frame_type {
     STORE_FRAME_REPORT = 1,

@@ -57,6 +57,7 @@ struct stored_segment {
     /* The file offset from which the bytes, up to `end`, are known to be correct.
      * Earlier bytes must be verified before they are read (invariant K1 in store.h). */
     uint32_t verified_from;
+    uint32_t prefetch_offset; /* The offset of the next chunk that prefetch.c requests. */
     enum segment_state state;
     /* The number of this segment's writes in the store's `retries` list. */
     uint32_t retries;
@@ -200,8 +201,14 @@ struct segment_store {
     struct list tried;    /* The segments to fetch in the next pass. */
     uint64_t tried_ms;    /* When a segment was last added to the `tried` list. */
     struct silent_peer silent[LIMIT_PEERS];
+    /* The following fields belong to prefetch.c, which requests chunks ahead. */
+    struct list prefetches;
+    uint64_t prefetch_bytes;
+    uint64_t window_bytes;
     /* The name at which reclaim.c continues to look for obsolete segments. */
     struct segment_name reclaim_from;
+    /* The state lists a segment that reclaim.c has deleted until it has reached this log index. */
+    uint64_t reclaimed_index;
     /* The following fields belong to space.c, which limits disk usage. */
     /* The disk's size and free space as last measured, adjusted for the store's later
      * writes and deletions. */
@@ -219,6 +226,13 @@ static inline struct stored_segment *
 segment_of(const struct tree_node *node)
 {
     return node == NULL ? NULL : CONTAINER_OF(node, struct stored_segment, in_segments);
+}
+
+/* Returns true unless the segment belongs to the trash or the statistics. */
+static inline bool
+segment_is_needed(const struct stored_segment *s)
+{
+    return !s->listed.is_stats && !s->listed.is_trash;
 }
 
 /* Initializes the segment tree from the existing files. */
@@ -371,7 +385,36 @@ void fetch_receive(struct segment_store *k, uint64_t peer, struct slice body);
 void fetch_later(struct segment_store *k, struct stored_segment *s);
 
 /* Cancels the current fetch if it is for this segment. */
-void fetch_stop(struct segment_store *k, const struct stored_segment *s);
+void fetch_stop(struct segment_store *k, struct stored_segment *s);
+
+/* Asks the core thread to send a frame to a peer. */
+void fetch_send(struct segment_store *k, uint64_t peer, const struct store_frame *frame);
+
+/* Returns true if the frame concerns the chunk at `offset` of this version of the segment. */
+bool fetch_is_reply_to(const struct store_frame *frame,
+                       const struct listed_segment *listed,
+                       uint32_t offset);
+
+/* Requests the current chunk of the fetch unless that has been done, and fills the window. */
+void prefetch_fill(struct segment_store *k);
+
+/* Makes a new fetch continue the requests for its segment, or cancels them if it cannot. */
+void prefetch_adopt(struct segment_store *k);
+
+/* Keeps a copy of `body`, which encodes `frame`, and returns true if it answers a request ahead. */
+bool prefetch_receive(struct segment_store *k,
+                      uint64_t peer,
+                      const struct store_frame *frame,
+                      struct slice body);
+
+/* Returns the reply for the current chunk of the fetch, which the caller owns, or NULL. */
+struct blob *prefetch_take(struct segment_store *k);
+
+/* Forgets the requests for a segment. */
+void prefetch_cancel(struct segment_store *k, struct stored_segment *s);
+
+/* Forgets all requests, and reduces the window to one chunk. */
+void prefetch_reset(struct segment_store *k);
 
 /* Asks a peer that has applied more of the log (k->view.peer_ahead) whether a few of
  * this store's segments still exist, so that a node with a full disk can delete

@@ -30,6 +30,7 @@ struct listed_segment {
      * fetches the one with the earliest time first. */
     uint64_t needed_ms;
     bool is_stats; /* True for a statistics segment. */
+    bool is_trash; /* True if a bin had the segment when it was listed. */
 };
 
 struct listed_topic {
@@ -88,6 +89,7 @@ struct store_view {
     uint64_t peers[LIMIT_PEERS]; /* The connected peers. */
     uint32_t peer_count;
     bool has_all_peers;
+    bool is_standby; /* True if this node has no vote. */
     /* True once the node has replayed its Raft log after startup. Until then, the
      * node's manifest may be outdated. A file may then be longer than the manifest
      * says, and a segment that seems to be missing may have been deleted on purpose. */
@@ -137,6 +139,12 @@ struct store_status {
     /* True if the store must stop growing, because its disk is nearly full or a write has
      * failed. This is never set for archives, which evict files instead. */
     bool is_full;
+    bool is_current; /* The value in the view to which this status refers. */
+    /* True if a needed segment is missing or lost, or is suspect. The trash and the statistics are not
+     * needed, and neither are failed writes, because the Raft log still has their bytes. */
+    bool is_missing_needed;
+    bool is_verifying_needed;
+    bool lacks_space_to_fetch; /* True if the disk has no space for a needed segment. */
 };
 
 enum store_job_kind {

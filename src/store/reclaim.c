@@ -4,6 +4,7 @@
  * the cluster has emptied its segments. It therefore asks a peer that is ahead of it. If that peer
  * does not know a segment, a committed record has removed the segment, and invariant P6 in
  * queue/backlog/backlog.h allows its file to be deleted. The space then lets the node catch up. */
+#include "base/minmax.h"
 #include "store/internal.h"
 
 /* The number of segments that are checked after each status poll. It must stay below the number
@@ -35,5 +36,7 @@ reclaim_gone(struct segment_store *k, const struct store_frame *gone)
     if (s == NULL || s->listed.size_bytes == 0 || k->view.peer_ahead == 0 || k->is_view_outdated ||
         gone->index <= k->view.index)
         return;
+    if (segment_is_needed(s))
+        k->reclaimed_index = max_u64(k->reclaimed_index, gone->index);
     segment_remove(k, s);
 }

@@ -18,6 +18,7 @@ segment_store_new(const struct store_files *files, const struct segment_store_ca
     list_init(&k->suspects);
     list_init(&k->to_fetch);
     list_init(&k->tried);
+    list_init(&k->prefetches);
     segments_init(k);
     return k;
 }
@@ -48,6 +49,19 @@ name_segments(const struct segment_store *k,
 }
 
 static void
+report_needed(const struct segment_store *k, const struct list *work, struct store_status *status)
+{
+    LIST_FOREACH (node, work) {
+        const struct stored_segment *s = CONTAINER_OF(node, struct stored_segment, in_work);
+        if (!segment_is_needed(s) || s->has_failed_write)
+            continue;
+        status->is_verifying_needed |= s->state == SEGMENT_SUSPECT;
+        status->is_missing_needed |= s->state != SEGMENT_SUSPECT;
+        status->lacks_space_to_fetch |= s->state == SEGMENT_MISSING && !space_allows_fetch(k, s);
+    }
+}
+
+static void
 update_status(struct segment_store *k, const struct store_view *view, struct store_status *status)
 {
     if (view->is_current && !k->view.is_current)
@@ -71,6 +85,11 @@ update_status(struct segment_store *k, const struct store_view *view, struct sto
     status->report.index = view->index;
     status->is_failing = k->failed_write_count > 0;
     status->is_full = space_is_full(k);
+    status->is_current = view->is_current;
+    status->is_missing_needed = view->index < k->reclaimed_index;
+    report_needed(k, &k->suspects, status);
+    report_needed(k, &k->to_fetch, status);
+    report_needed(k, &k->tried, status);
     name_segments(k, SEGMENT_LOST, status->lost);
     name_segments(k, SEGMENT_MISSING, status->missing);
 }
@@ -124,7 +143,7 @@ segment_store_handle(struct segment_store *k, struct store_job *job, uint64_t no
 uint64_t
 segment_store_step(struct segment_store *k, uint64_t now_ms)
 {
-    static uint64_t (*const steps[])(struct segment_store * k) = {
+    static uint64_t (*const steps[])(struct segment_store *k) = {
         space_step, write_retry_step, write_sync_step, fetch_step, check_step};
     uint64_t next_ms = STORE_NEVER;
     k->now_ms = now_ms;
