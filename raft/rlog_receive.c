@@ -216,6 +216,10 @@ record_reply(struct rlog *r,
         p->sent = p->acked;
     if (p->want < p->sent)
         p->want = p->sent;
+    /* The Raft library's window of entries would limit a distant standby to that many in each round
+     * trip. Only RLOG_PEER_WINDOW_BYTES applies to it once it accepts entries. */
+    if (!p->must_rewind && rlog_lacks_vote(r, p->id))
+        p->want = r->log.last;
 }
 
 /* Ends the snapshot transfer to a peer that has acknowledged an entry from which the log continues

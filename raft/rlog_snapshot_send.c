@@ -127,13 +127,15 @@ has_credit(struct rlog *r)
 }
 
 /* Returns true if the peer is ready for another snapshot chunk: it has accepted the
- * offer, data remains, and fewer than RLOG_SNAPSHOT_WINDOW bytes are unacknowledged. */
+ * offer, data remains, and its window has room. */
 static bool
-is_sending(const struct rlog_peer *p)
+is_sending(const struct rlog *r, const struct rlog_peer *p)
 {
     const struct rlog_outgoing *out = &p->out;
+    uint64_t window_bytes =
+        rlog_lacks_vote(r, p->id) ? RLOG_STANDBY_SNAPSHOT_WINDOW : RLOG_SNAPSHOT_WINDOW;
     return out->is_active && out->is_replied && p->is_connected &&
-           out->next < out->meta.size_bytes && out->next - out->acked < RLOG_SNAPSHOT_WINDOW;
+           out->next < out->meta.size_bytes && out->next - out->acked < window_bytes;
 }
 
 /* Returns true if the peer has recently replied, has a working disk and receives no snapshot. */
@@ -164,7 +166,7 @@ send_chunks(struct rlog *r, struct rlog_peer *p)
 {
     struct rlog_outgoing *out = &p->out;
     bool is_limited = can_commit_without_transfers(r);
-    while (is_sending(p) && !r->is_stopped && (!is_limited || has_credit(r))) {
+    while (is_sending(r, p) && !r->is_stopped && (!is_limited || has_credit(r))) {
         struct blob *data = NULL;
         enum status st = r->disk->ops->snapshot_read(r->disk->ctx, out->meta.index, out->next,
                                                      LIMIT_SNAPSHOT_CHUNK, &data);
@@ -297,7 +299,7 @@ rlog_offer_deadline(const struct rlog *r)
             p->out.progress_ms > p->out.offered_ms ? p->out.progress_ms : p->out.offered_ms;
         if (since + wait_ms < at)
             at = since + wait_ms;
-        if (is_sending(p) && credit_at(r) < at)
+        if (is_sending(r, p) && credit_at(r) < at)
             at = credit_at(r);
     }
     return at;
