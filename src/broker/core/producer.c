@@ -164,7 +164,7 @@ windows_max_bytes(const struct broker *b)
 }
 
 /* The search of find_largest(). */
-struct eviction {
+struct producer_eviction {
     enum account_counter counter;
     uint64_t min_bytes;
     uint64_t idle_ms;
@@ -172,7 +172,7 @@ struct eviction {
 };
 
 static void
-examine_queue(const struct broker *b, struct eviction *e, const struct queue *q)
+examine_queue(const struct broker *b, struct producer_eviction *e, const struct queue *q)
 {
     work_charge(b, WORK_VISIT_STEPS);
     const struct producer *p = first_idle(leader_queue_read(q));
@@ -203,7 +203,7 @@ find_largest(const struct broker *b,
              uint64_t min_bytes,
              uint64_t idle_ms)
 {
-    struct eviction e = {counter, min_bytes, idle_ms, NULL};
+    struct producer_eviction e = {counter, min_bytes, idle_ms, NULL};
     uint64_t left = max_u64(1, b->work.limits[WORK_REQUESTS].turn_steps / WORK_DECISION_STEPS);
     struct queue *q = subset_next(b->state, SUBSET_PRODUCERS, NULL);
     for (; q != NULL && left > 0; q = subset_next(b->state, SUBSET_PRODUCERS, q), left--)
