@@ -305,8 +305,7 @@ broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms)
      * snapshot would never begin, and all requests would wait for it. */
     if (!b->is_quiet)
         scheduler_run(b, fire_cb);
-    if (b->state->trash.bins.count > 0)
-        trash_bounds_tick(b);
+    trash_bounds_tick(b);
     work_start(b, WORK_STORAGE, "page-out");
     page_out_tick(b);
     if (b->disk.is_trim_due && !b->is_quiet) {

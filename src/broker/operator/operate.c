@@ -268,6 +268,7 @@ operate_delete_queue(struct broker *b, struct queue *q, enum trash_cause cause, 
         topic_stop_backfills(b, q);
     }
     struct queue *dlq = dead_letters_queue(b->state, q);
+    trash_prepare(b, q, cause);
     batch_pin(b);
     task_runners_cancel(b,
                         leader_queue_use(q)); /* Records the end of each task in the audit log. */
