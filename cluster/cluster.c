@@ -453,6 +453,7 @@ cluster_set_members(struct cluster *c, const struct rlog_members *members)
             peer_set_address(p, member->address);
         else
             add_peer(c, member);
+        relay_set_standby(&c->relay, member->id, !member->is_voter);
     }
     /* The callbacks come last, because they may call any function of this module. */
     for (uint32_t i = 0; i < lost_count && !c->is_closing; i++)

@@ -53,6 +53,14 @@ relay_add_peer(struct relay *r, uint64_t peer)
     *p = (struct relay_peer){.id = peer};
 }
 
+void
+relay_set_standby(struct relay *r, uint64_t peer, bool is_standby)
+{
+    struct relay_peer *p = find_peer(r, peer);
+    assert(p != NULL);
+    p->is_standby = is_standby;
+}
+
 bool
 relay_remove_peer(struct relay *r, uint64_t peer)
 {
@@ -269,19 +277,23 @@ relay_direct_received(struct relay *r, uint64_t peer, uint8_t kind)
     /* The sender may have finished its dial after it accepted a pending INVITE. The relayed frames
      * are then older than this one (L2). */
     close_inbound(p);
+    p->next_via = 0;
     p->is_overdue = false;
     p->is_busy = p->is_busy || kind < FRAME_USER_FIRST;
 }
 
-/* Invites the peer through the next member that this node hears, if there is one. */
+/* Invites the peer through the next member that this node hears, if there is one. The search passes
+ * the slots twice, and takes standbys only in the second pass, because they may be far away. */
 static void
 invite(struct relay *r, struct relay_peer *p, uint64_t now_ms)
 {
     close_inbound(p);
-    for (size_t i = 0; i < LIMIT_PEERS; i++) {
-        p->last_via = (p->last_via + 1) % LIMIT_PEERS;
-        uint64_t via = r->peers[p->last_via].id;
-        if (via == 0 || !is_heard(r, via, now_ms))
+    for (size_t i = 0; i < 2 * LIMIT_PEERS; i++) {
+        const struct relay_peer *candidate = &r->peers[p->next_via % LIMIT_PEERS];
+        bool is_due = candidate->is_standby == (p->next_via >= LIMIT_PEERS);
+        uint64_t via = candidate->id;
+        p->next_via = (p->next_via + 1) % (2 * LIMIT_PEERS);
+        if (via == 0 || !is_due || !is_heard(r, via, now_ms))
             continue;
         p->in = (struct relayed_link){via, ++r->last_link_id};
         p->invite_ms = now_ms + RETRY_MS;

@@ -74,8 +74,9 @@ struct relay_peer {
     struct relayed_link out;
     struct relayed_link in;
     uint64_t invite_ms; /* When the next INVITE is due, or 0 if the next tick sets that. */
-    uint32_t last_via;  /* The slot of the relay that was tried last. */
+    uint32_t next_via;  /* Where the search for a relay continues. */
     uint32_t unconfirmed_ticks;
+    bool is_standby;
     bool is_accepted; /* True if the ACCEPT of the link `in` has arrived. */
     bool is_busy;    /* True if the direct link from the peer carries Raft heartbeats or replies. */
     bool is_overdue; /* True if that link had been silent for too long at the last tick. */
@@ -98,6 +99,8 @@ struct relay {
 
 /* Adds one of at most LIMIT_PEERS peers. */
 void relay_add_peer(struct relay *r, uint64_t peer);
+/* Sets whether a peer is a standby, which is the last choice for a relay. */
+void relay_set_standby(struct relay *r, uint64_t peer, bool is_standby);
 /* Removes a peer that was added. No callback follows for it. Returns true if the peer was last
  * reported as up. */
 bool relay_remove_peer(struct relay *r, uint64_t peer);

@@ -108,6 +108,7 @@ add_standby(const struct rlog_change *change, struct rlog_members *next)
 static enum rlog_change_state
 promote(const struct rlog_status *leader,
         uint64_t now_index,
+        bool lacks_files,
         struct rlog_member *member,
         struct rlog_members *next)
 {
@@ -120,7 +121,27 @@ promote(const struct rlog_status *leader,
     if (p->match_index < now_index || p->match_index + RLOG_CHANGE_NEAR < leader->last_index ||
         p->is_recovering)
         return RLOG_CHANGE_CATCHING_UP;
+    if (lacks_files)
+        return RLOG_CHANGE_NEEDED;
     member->is_voter = true;
+    return can_continue(leader, now_index, next, 0) ? RLOG_CHANGE_STEP : RLOG_CHANGE_TOO_FEW;
+}
+
+/* Computes the step that takes a voter's vote away (rule DEMOTE in docs/internals/raft.md). */
+static enum rlog_change_state
+demote(const struct rlog_status *leader,
+       uint64_t now_index,
+       bool is_needed,
+       struct rlog_member *member,
+       struct rlog_members *next)
+{
+    if (rlog_members_voters(next) == 1)
+        return RLOG_CHANGE_IMPOSSIBLE;
+    if (is_needed)
+        return RLOG_CHANGE_NEEDED;
+    if (member->id == leader->id)
+        return RLOG_CHANGE_LEADS;
+    member->is_voter = false;
     return can_continue(leader, now_index, next, 0) ? RLOG_CHANGE_STEP : RLOG_CHANGE_TOO_FEW;
 }
 
@@ -154,10 +175,11 @@ next_join_step(const struct rlog_status *leader,
     if (change->address != NULL && strcmp(member->address, change->address) != 0)
         return change_address(leader, now_index, change->address, member, next);
     if (change->target == RLOG_TARGET_STANDBY)
-        return RLOG_CHANGE_DONE;
+        return member->is_voter ? demote(leader, now_index, change->is_needed, member, next)
+                                : RLOG_CHANGE_DONE;
     if (member->is_voter)
         return change->is_needed ? RLOG_CHANGE_NEEDED : RLOG_CHANGE_DONE;
-    return promote(leader, now_index, member, next);
+    return promote(leader, now_index, change->is_needed, member, next);
 }
 
 static enum rlog_change_state
@@ -169,19 +191,13 @@ next_removal_step(const struct rlog_status *leader,
     struct rlog_member *member = find_mutable(next, change->id);
     if (member == NULL)
         return RLOG_CHANGE_DONE;
-    if (member->is_voter && rlog_members_voters(next) == 1)
-        return RLOG_CHANGE_IMPOSSIBLE;
+    const struct rlog_peer_status *p = find_peer(leader, change->id);
+    /* Demote a connected voter before removing it, so that it learns that it has no vote. */
+    if (member->is_voter && (change->id == leader->id || (p != NULL && p->is_connected)))
+        return demote(leader, now_index, change->is_needed, member, next);
     if (change->is_needed)
         return RLOG_CHANGE_NEEDED;
-    if (change->id == leader->id)
-        return RLOG_CHANGE_LEADS;
-    const struct rlog_peer_status *p = find_peer(leader, change->id);
-    if (p != NULL && p->is_connected && member->is_voter)
-        /* Demote the voter before removing it, so that it learns that it has no
-         * vote. */
-        member->is_voter = false;
-    else
-        drop(next, change->id);
+    drop(next, change->id);
     return can_continue(leader, now_index, next, 0) ? RLOG_CHANGE_STEP : RLOG_CHANGE_TOO_FEW;
 }
 

@@ -17,8 +17,7 @@
 #define RLOG_CHANGE_NEAR 256
 
 enum rlog_target_role {
-    /* Adds the node as a standby (a member without a vote). If it is already a voter,
-     * it stays a voter. */
+    /* Adds the node as a standby (a member without a vote). A voter loses its vote. */
     RLOG_TARGET_STANDBY,
     RLOG_TARGET_VOTER,
     RLOG_TARGET_REMOVED,
@@ -38,8 +37,8 @@ enum rlog_change_state {
      * to date to form a quorum. */
     RLOG_CHANGE_TOO_FEW,
     /* The change waits because a member may lack segment files (rlog_change.is_needed).
-     * While that is so, no node is removed, and the addition of a voter is not reported
-     * as complete. */
+     * While that is so, no node is promoted, demoted or removed, and the addition of a voter
+     * is not reported as complete. */
     RLOG_CHANGE_NEEDED,
     RLOG_CHANGE_LEADS, /* The node is the leader and must transfer leadership first. */
     /* The cluster is full, the address is invalid or in use, or the node is the last
@@ -54,8 +53,7 @@ struct rlog_change {
      * RLOG_TARGET_REMOVED. */
     const char *address;
     /* True if a member may lack archive or backlog files, so that the change must wait
-     * (RLOG_CHANGE_NEEDED). For RLOG_TARGET_REMOVED, files that the departing node
-     * lacks do not count. Ignored for RLOG_TARGET_STANDBY. */
+     * (RLOG_CHANGE_NEEDED). storage_find_change_lack() says whose files count. */
     bool is_needed;
     /* Bit i is set if the leader reaches its peers[i] only through another member. Such a peer does
      * not count towards the resulting quorum, because the change may remove that member. */

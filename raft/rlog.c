@@ -457,6 +457,19 @@ rlog_newest_members(const struct rlog *r, struct rlog_members *ret_members)
     return ret_members->count > 0 ? newest_members_index(r) : 0;
 }
 
+bool
+rlog_is_voter(const struct rlog *r, uint64_t id)
+{
+    const struct raft_server *server = rlog_server(r, id);
+    return server != NULL && server->role == RAFT_VOTER;
+}
+
+bool
+rlog_is_standby(const struct rlog *r)
+{
+    return rlog_server(r, r->options.id) != NULL && !rlog_is_voter(r, r->options.id);
+}
+
 uint64_t
 rlog_members_generation(const struct rlog *r)
 {

@@ -249,6 +249,10 @@ uint64_t rlog_members_committed(const struct rlog *r);
  * nodes to which this node must keep links. Returns the configuration's log index, or 0
  * if a joining node has none yet. */
 uint64_t rlog_newest_members(const struct rlog *r, struct rlog_members *ret_members);
+/* Returns true if the newest configuration gives the node a vote. */
+bool rlog_is_voter(const struct rlog *r, uint64_t id);
+/* Returns true if the newest configuration lists this node without a vote. */
+bool rlog_is_standby(const struct rlog *r);
 /* Returns a value that changes whenever the newest configuration changes. */
 uint64_t rlog_members_generation(const struct rlog *r);
 /* Reads the newest configuration, committed or not, from disk->found. Returns

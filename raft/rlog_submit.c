@@ -76,7 +76,7 @@ static bool
 is_any_disk_full(const struct rlog *r)
 {
     for (const struct rlog_peer *p = r->peers; p < r->peers + RLOG_PEERS_MAX; p++)
-        if (p->is_full && p->is_connected)
+        if (p->is_full && p->is_connected && rlog_is_voter(r, p->id))
             return true;
     return r->is_full;
 }

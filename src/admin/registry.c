@@ -133,6 +133,26 @@ command_run(struct command *command)
     }
 }
 
+/* "unavailable" lets the client try another node, unless the leader may have run the command. */
+static void
+refuse_as_removed(struct command *command)
+{
+    struct json_writer w;
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    bytes_printf(&command->text,
+                 "this node, node %llu, has been removed from the cluster: run the command on a "
+                 "member",
+                 (unsigned long long)command->node->config->node_id);
+    command->exit = EXIT_REFUSED;
+    json_put_text(&w, "error", slice_of(command->text.data, command->text.size));
+    json_put_u64(&w, "exit", command->exit);
+    if (command->peer == 0)
+        json_put_string(&w, "unavailable", "this node was removed from the cluster");
+    json_object_end(&w);
+    command_done(command);
+}
+
 void
 command_reply_removed(struct command *command)
 {
@@ -141,8 +161,5 @@ command_reply_removed(struct command *command)
                      "this node has a different history than its cluster: run the command on "
                      "another node, and see TWO HISTORIES in holdfast-cluster(7)");
     else if (!command->node->command_handlers->reply_removed_cb(command))
-        command_fail(command, EXIT_REFUSED,
-                     "this node, node %llu, has been removed from the cluster: run the "
-                     "command on a member",
-                     (unsigned long long)command->node->config->node_id);
+        refuse_as_removed(command);
 }

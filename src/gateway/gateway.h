@@ -1,7 +1,7 @@
 /* Forwards the requests of this node's clients to the current leader, and keeps the
  * clients connected across leader changes.
  *
- * Every node serves every protocol. Its gateway numbers the requests and sends them in
+ * Every voter serves every protocol. Its gateway numbers the requests and sends them in
  * order to the leader side (leader.h). The leader's own clients take the same path
  * without a peer link. The gateway retains each request until it has a reply, and
  * tracks the output that each client has received.
@@ -34,6 +34,8 @@
  *      has no lease left.
  *   W7 A client that can resume its producer or session elsewhere is closed as soon as the node has
  *      had no leader for longer than an election takes, because the other nodes may have one.
+ *   W8 A standby accepts no clients, and has no channel and no lease, so the leader never waits for
+ *      it. A node that loses its vote keeps its channel until its clients have left.
  *
  * The network threads limit the memory of pending requests, and stop reading when their
  * budget is used up. The gateway counts the pending requests of closed connections
@@ -76,6 +78,7 @@ struct gateway_view {
     bool is_leading; /* True if this node's own broker is leading. */
     bool is_fenced;  /* True if it leads, but may have been replaced. */
     bool is_leaving; /* True if it leads, but may have told a successor to start an election. */
+    bool is_standby; /* True if this node has no vote. */
 };
 
 /* Processes the received replies, switches to a new leader if this node has applied its

@@ -88,6 +88,9 @@ struct gateway {
     bool is_unavailable;
     /* True if the node has had no leader for longer than an election takes (invariant W7). */
     bool is_isolated;
+    /* True if the node has no vote and needs no channel (invariant W8). */
+    bool is_retired;
+    uint64_t retire_ms; /* The earliest time for that, or 0 if the node has had no vote. */
     /* The log index of the latest configuration change, as the leader reported it. */
     uint64_t awaited;
     /* The last time at which the leader was responsive and this node had applied the

@@ -18,6 +18,8 @@ metrics_not_ready(const struct metrics *m)
         return "this node was removed from the cluster";
     if (m->membership != NULL && strcmp(m->membership, "split") == 0)
         return "the other nodes have a different history: see TWO HISTORIES in holdfast-cluster(7)";
+    if (m->membership != NULL && strcmp(m->membership, "standby") == 0)
+        return "this node is a standby, which serves no clients";
     if (log->is_recovering)
         return "this node is recovering and must catch up with a leader";
     if (log->leader == 0)

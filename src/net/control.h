@@ -15,6 +15,7 @@ enum control_kind {
     CONTROL_LIMITS,  /* A timeout has changed, so deadlines must be recomputed. */
     CONTROL_ACCESS,  /* The access keys have changed, so all logins must be checked. */
     CONTROL_DRAIN,   /* Close all connections gradually. */
+    CONTROL_STANDBY, /* The node has lost or got its vote. */
     CONTROL_WATCH,   /* The core thread has started its event loop (watchdog.h). */
     CONTROL_BLOCKED, /* The core thread is blocked. */
     CONTROL_STOP,    /* Close all connections and end the thread. */
@@ -24,7 +25,8 @@ struct worker_control {
     struct mail mail; /* Must be the first field. */
     enum control_kind kind;
     bool is_serving;   /* For CONTROL_SERVING. */
-    uint64_t drain_ms; /* For CONTROL_DRAIN. */
+    bool is_standby;   /* For CONTROL_STANDBY. */
+    uint64_t drain_ms; /* For CONTROL_DRAIN and CONTROL_STANDBY. */
 };
 
 #endif

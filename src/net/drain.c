@@ -1,6 +1,6 @@
-/* Closes a thread's connections gradually before the node stops. Every TICK_MS, it
- * closes enough of them to keep the remaining number proportional to the remaining
- * time. Idle connections in a client's pool close first.
+/* Closes a thread's connections gradually when the node stops or loses its vote. Every TICK_MS, it
+ * closes enough of them to keep the remaining number proportional to the remaining time. Idle
+ * connections in a client's pool close first.
  *
  * A connection whose protocol has announce_stop() first finishes the requests that it has sent:
  *
@@ -23,6 +23,15 @@
  * for the last output. */
 #define INPUT_MS   (NET_DRAIN_EXTRA_MS / 4)
 #define RESULTS_MS (NET_DRAIN_EXTRA_MS / 4 * 3)
+
+/* A standby keeps its admin connections, and those that may be readiness checks. */
+static bool
+must_leave(const struct conn *c)
+{
+    const struct worker *w = c->worker;
+    return w->is_draining || c->is_stopping ||
+           (w->is_standby && !c->listener->is_admin && !c->stream.awaits_leader);
+}
 
 static bool
 has_input(const struct conn *c)
@@ -94,6 +103,8 @@ finish_conns(struct worker *w, size_t count)
     w->counts.finishing_clients = 0;
     LIST_FOREACH_SAFE (node, &w->conns) {
         struct conn *c = CONTAINER_OF(node, struct conn, in_conns);
+        if (!must_leave(c))
+            continue;
         if (c->state < CONN_FLUSH && c->is_stopping)
             (void)finish(c);
         else if (c->state < CONN_FLUSH && count > 0 && finish(c))
@@ -108,7 +119,7 @@ count_left(const struct worker *w)
     size_t left = 0;
     LIST_FOREACH (node, &w->conns) {
         const struct conn *c = CONTAINER_OF(node, struct conn, in_conns);
-        left += c->state < CONN_FLUSH && !c->is_stopping;
+        left += c->state < CONN_FLUSH && !c->is_stopping && must_leave(c);
     }
     return left;
 }
@@ -133,18 +144,15 @@ leave_pools(struct worker *w)
     LIST_FOREACH_SAFE (node, &w->conns) {
         struct conn *c = CONTAINER_OF(node, struct conn, in_conns);
         const struct protocol *protocol = c->stream.protocol;
-        if (c->state == CONN_OPEN && protocol->stop_reuse != NULL &&
+        if (c->state == CONN_OPEN && must_leave(c) && protocol->stop_reuse != NULL &&
             !protocol->stop_reuse(&c->stream))
             (void)finish(c);
     }
 }
 
-void
-drain_begin(struct worker *w, uint64_t drain_ms)
+static void
+begin(struct worker *w, uint64_t drain_ms)
 {
-    w->is_draining = true;
-    if (w->acceptor != NULL)
-        acceptor_stop(w->acceptor);
     route_close_waiting(w);
     w->drain_end_ms = worker_now_ms(w) + drain_ms;
     w->drain_ms = drain_ms;
@@ -153,4 +161,21 @@ drain_begin(struct worker *w, uint64_t drain_ms)
     leave_pools(w);
     w->drain_timer.cb = on_tick;
     on_tick(&w->drain_timer);
+}
+
+void
+drain_begin(struct worker *w, uint64_t drain_ms)
+{
+    w->is_draining = true;
+    if (w->acceptor != NULL)
+        acceptor_stop(w->acceptor);
+    begin(w, drain_ms);
+}
+
+void
+drain_set_standby(struct worker *w, bool is_standby, uint64_t drain_ms)
+{
+    w->is_standby = is_standby;
+    if (is_standby && !w->is_draining)
+        begin(w, drain_ms);
 }

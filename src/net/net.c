@@ -29,6 +29,7 @@ struct net {
     /* For each thread, the RPC messages that wait for net_flush(). */
     struct mail_list *outgoing;
     bool is_serving;
+    bool is_standby;
 };
 
 /* Notifies a worker that some of its connections were evicted. */
@@ -203,6 +204,16 @@ net_set_serving(struct net *n, bool is_serving)
         return;
     n->is_serving = is_serving;
     post_to_all(n, (struct worker_control){.kind = CONTROL_SERVING, .is_serving = is_serving});
+}
+
+void
+net_set_standby(struct net *n, bool is_standby, uint64_t drain_ms)
+{
+    if (n->is_standby == is_standby)
+        return;
+    n->is_standby = is_standby;
+    post_to_all(n, (struct worker_control){
+                       .kind = CONTROL_STANDBY, .is_standby = is_standby, .drain_ms = drain_ms});
 }
 
 void

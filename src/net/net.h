@@ -110,6 +110,9 @@ void net_remove_queue(struct net *n, uint64_t number);
  * false, new connections wait for up to LIMIT_LEADER_WAIT_MS and are then closed. Open
  * connections are not affected. */
 void net_set_serving(struct net *n, bool is_serving);
+/* Sets whether the node is a standby. A standby closes its clients gradually over drain_ms, and new
+ * ones at once unless they may be readiness checks. The admin port is not affected. */
+void net_set_standby(struct net *n, bool is_standby, uint64_t drain_ms);
 /* Sets the result of readiness checks, which is false after net_open(). The checks also fail while
  * net_report_alive() is overdue. */
 void net_set_ready(struct net *n, bool is_ready);

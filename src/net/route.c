@@ -37,7 +37,9 @@ route_arrival(struct arrival *a)
     struct worker *w = a->worker;
     const struct net_listener *listener = &w->shared->listeners[a->listener];
     bool awaits_leader = !w->is_serving && !listener->is_admin;
-    if (w->is_draining || !admission_own(a->admission, close_waiting, a)) {
+    bool is_refused =
+        w->is_standby && !listener->is_admin && !listener->protocol->reports_readiness;
+    if (w->is_draining || is_refused || !admission_own(a->admission, close_waiting, a)) {
         arrival_free(a);
     } else if (!awaits_leader || listener->protocol->reports_readiness ||
                ip_networks_contain(&w->shared->tcp_proxies, &a->peer)) {

@@ -65,6 +65,9 @@ on_control(struct worker *w, struct worker_control *control)
     case CONTROL_DRAIN:
         drain_begin(w, control->drain_ms);
         break;
+    case CONTROL_STANDBY:
+        drain_set_standby(w, control->is_standby, control->drain_ms);
+        break;
     case CONTROL_WATCH:
         watchdog_start(w);
         break;

@@ -113,6 +113,7 @@ struct worker {
     unsigned handshakes;       /* The TLS handshake steps in this iteration. */
     bool is_serving;           /* True if the node can reach a leader (net_set_serving()). */
     bool is_stopping;
+    bool is_standby; /* See net_set_standby(). */
     bool is_draining;
     uint64_t drain_end_ms;
     uint64_t drain_ms;

@@ -385,7 +385,7 @@ sample_peer(struct node *n,
     }
     if (!f->is_connected || !status->is_serving)
         return;
-    f->role = f->is_voter ? "follower" : "learner";
+    f->role = f->is_voter ? "follower" : "standby";
     c->voters_recovering += f->is_voter && p->is_recovering;
     f->lag_entries = rlog_peer_lag(log, p);
     f->lag_ms = lag_ms(r, p->match_index, now_ms);

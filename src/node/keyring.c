@@ -42,8 +42,8 @@ log_suspension(struct keyring *k, bool is_suspended)
 {
     if (is_suspended)
         log_event(LOG_WARN, "keys.suspended", "reason=%s",
-                  "\"this node is out of contact with the leader, so it accepts only the "
-                  "control socket\"");
+                  "\"this node is out of contact with the leader or is a standby, so it accepts "
+                  "only the control socket\"");
     else if (k->has_logged_suspension)
         log_event(LOG_INFO, "keys.resumed", "reason=%s",
                   "\"this node has the leader's access keys again\"");

@@ -84,7 +84,7 @@ is_any_disk_full(const struct replica *r)
     struct rlog_status log;
     rlog_get_status(r->rlog, &log);
     for (uint32_t i = 0; i < log.peer_count; i++)
-        if (log.peers[i].is_connected && log.peers[i].is_full)
+        if (log.peers[i].is_voter && log.peers[i].is_connected && log.peers[i].is_full)
             return true;
     return log.is_full;
 }

@@ -58,7 +58,7 @@ above_margin(struct disk_space space)
     return space.free_bytes - (int64_t)space.margin_bytes;
 }
 
-/* Returns the most space that a majority of the voters has, and the space of the fullest member. */
+/* Returns the most space that a majority of the voters has, and the space of the fullest voter. */
 static struct disk_space
 space_of_majority(const struct replica *r, enum store_kind kind, uint64_t manifest_bytes)
 {
@@ -68,11 +68,11 @@ space_of_majority(const struct replica *r, enum store_kind kind, uint64_t manife
     uint32_t count = 0;
     rlog_get_members(r->rlog, &members);
     for (uint32_t i = 0; i < members.count; i++) {
+        if (!members.members[i].is_voter)
+            continue;
         struct disk_space space = space_of_node(r, kind, members.members[i].id, manifest_bytes);
         if (above_margin(space) < above_margin(fullest))
             fullest = space;
-        if (!members.members[i].is_voter)
-            continue;
         uint32_t at = count++;
         for (; at > 0 && above_margin(spaces[at - 1]) < above_margin(space); at--)
             spaces[at] = spaces[at - 1];

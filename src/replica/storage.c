@@ -304,16 +304,58 @@ storage_find_lack(const struct replica *r, enum store_kind kind, uint64_t except
     if (!has_segments(r, kind) || !r->stores[kind].is_active)
         return lack;
     rlog_get_status(r->rlog, &log);
-    bool is_down = false, has_full_copy = false;
+    bool needs_one_copy = false, has_full_copy = false;
     for (uint32_t i = 0; i < log.peer_count; i++) {
         if (log.peers[i].id == except)
-            is_down = !log.peers[i].is_connected;
-        else if (log.peers[i].is_connected)
+            needs_one_copy = !log.peers[i].is_connected || !log.peers[i].is_voter;
+        else if (log.peers[i].is_connected && log.peers[i].is_voter)
             has_full_copy |= !add_lack(r, &log, log.peers[i].id, &lack);
     }
     if (r->id != except)
         has_full_copy |= !add_lack(r, &log, r->id, &lack);
-    return is_down && has_full_copy ? (struct storage_lack){.kind = kind} : lack;
+    return needs_one_copy && has_full_copy ? (struct storage_lack){.kind = kind} : lack;
+}
+
+struct storage_lack
+storage_find_standby_lack(const struct replica *r, uint64_t node)
+{
+    struct rlog_status log;
+    struct rlog_members members;
+    uint64_t index = rlog_newest_members(r->rlog, &members);
+    rlog_get_status(r->rlog, &log);
+    static const enum store_kind kinds[] = {STORE_BACKLOG, STORE_ARCHIVE};
+    for (const enum store_kind *kind = kinds; kind < kinds + STORE_KINDS; kind++) {
+        struct storage_lack lack = {.kind = *kind};
+        if (!has_segments(r, *kind) || !r->stores[*kind].is_active)
+            continue;
+        if (add_lack(r, &log, node, &lack) || storage_report(r, *kind, node)->index < index)
+            return (struct storage_lack){*kind, node, lack.segments};
+    }
+    return (struct storage_lack){};
+}
+
+/* A voter need not have the archives that its disk is too small for. */
+static struct storage_lack
+find_promotion_lack(const struct replica *r, uint64_t node)
+{
+    struct storage_lack lack = storage_find_standby_lack(r, node);
+    const struct store_report *report = storage_report(r, STORE_ARCHIVE, node);
+    bool is_short =
+        report != NULL && report->free_bytes < report->margin_bytes + ARCHIVE_SEGMENT_BYTES;
+    return lack.kind == STORE_ARCHIVE && is_short ? (struct storage_lack){} : lack;
+}
+
+struct storage_lack
+storage_find_change_lack(const struct replica *r, const struct rlog_change *change)
+{
+    bool is_voter = rlog_is_voter(r->rlog, change->id);
+    if (change->target == RLOG_TARGET_VOTER)
+        return is_voter ? storage_find_lack(r, STORE_BACKLOG, 0)
+                        : find_promotion_lack(r, change->id);
+    if (change->target == RLOG_TARGET_STANDBY && !is_voter)
+        return storage_find_standby_lack(r, change->id);
+    struct storage_lack lack = storage_find_lack(r, STORE_BACKLOG, change->id);
+    return lack.node != 0 ? lack : storage_find_lack(r, STORE_ARCHIVE, change->id);
 }
 
 bool
@@ -395,12 +437,12 @@ storage_poll(struct replica *r, enum store_kind kind)
     struct store_job *job = store_job_new(STORE_JOB_STATUS);
     struct store_view *view = &job->poll.view;
     rlog_get_status(r->rlog, &log);
-    /* List the connected peers with the leader first. The store fetches missing
-     * segments starting from the end of this list, so it asks the busy leader last. */
-    for (int round = 0; round < 2; round++)
-        for (uint32_t i = 0; i < log.peer_count; i++)
-            if (log.peers[i].is_connected && (log.peers[i].id == log.leader) == (round == 0))
-                view->peers[view->peer_count++] = log.peers[i].id;
+    /* The store fetches missing segments starting from the end of this list. It therefore asks the
+     * followers first, then the busy leader, and last the standbys, which may be far away. */
+    for (int round = 0; round < 3; round++)
+        for (const struct rlog_peer_status *p = log.peers; p < log.peers + log.peer_count; p++)
+            if (p->is_connected && round == (!p->is_voter ? 0 : p->id == log.leader ? 1 : 2))
+                view->peers[view->peer_count++] = p->id;
     view->has_all_peers = view->peer_count == log.peer_count;
     view->is_current = s->is_current = s->is_current || has_replayed(r, &log);
     view->index = r->last_applied;

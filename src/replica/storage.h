@@ -20,6 +20,7 @@
 #ifndef HF_REPLICA_STORAGE_H
 #define HF_REPLICA_STORAGE_H
 
+#include "raft/change.h"
 #include "raft/rlog.h"
 #include "store/job.h"
 
@@ -53,14 +54,24 @@ struct storage_lack {
     uint64_t segments;
 };
 
-/* Finds the connected members, including this node but excluding `except`, that have a missing or
+/* Finds the connected voters, including this node but excluding `except`, that have a missing or
  * suspect segment or have not reported recently. Lost segments do not count, because no node can
  * supply them.
  *
- * `except` is a member that is to be removed, or 0. If it is down, it cannot help the others to copy
- * their files. The result is then empty as soon as one of them has all segments. */
+ * `except` is a member that is to be demoted or removed, or 0. If it is down or has no vote, the
+ * result is empty as soon as one of the voters has all segments. */
 struct storage_lack
 storage_find_lack(const struct replica *r, enum store_kind kind, uint64_t except);
+
+/* Finds the segments that a standby lacks for a complete copy. A report from before the newest
+ * change of the members counts as missing. Leader only. */
+struct storage_lack storage_find_standby_lack(const struct replica *r, uint64_t node);
+
+/* Finds the segments for which a membership change waits. A standby needs its own files. The
+ * addition of a voter then waits for the backlog files of all voters. A demotion or removal waits
+ * for the files of the other voters. Leader only. */
+struct storage_lack storage_find_change_lack(const struct replica *r,
+                                             const struct rlog_change *change);
 
 /* Returns true if the given node may have the only copy of an archive or backlog
  * segment, because storage_find_lack() finds that another member may lack segments. */

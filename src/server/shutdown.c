@@ -50,6 +50,15 @@ is_drained(const struct node *n, uint64_t now_ms)
     return counts.open_clients == 0 || now_ms >= n->drain_until_ms + extra_ms;
 }
 
+static bool
+has_other_voter(const struct rlog_status *log)
+{
+    for (uint32_t i = 0; i < log->peer_count; i++)
+        if (log->peers[i].is_voter)
+            return true;
+    return false;
+}
+
 void
 node_shutdown_step(struct node *n, uint64_t now_ms)
 {
@@ -62,7 +71,7 @@ node_shutdown_step(struct node *n, uint64_t now_ms)
         n->stop_last_term = s.log.term;
         n->stop_term_count++;
     }
-    bool may_transfer = is_leading && s.log.peer_count > 0 && now_ms < n->stop_until_ms &&
+    bool may_transfer = is_leading && has_other_voter(&s.log) && now_ms < n->stop_until_ms &&
                         n->stop_term_count <= TRANSFER_TERMS_MAX;
     if (may_transfer && !s.log.is_transferring && !replica_is_transferring(n->replica)) {
         enum status st = replica_transfer_for(n->replica, LEADER_SHUTDOWN, 0, now_ms);

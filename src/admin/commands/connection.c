@@ -77,7 +77,8 @@ find_member(const struct command *command, uint64_t from, bool wants_reachable)
     node_members(command->node, &members);
     for (uint32_t i = 0; i < members.count; i++) {
         uint64_t id = members.members[i].id;
-        if (id >= from && (found == 0 || id < found) && (only == 0 || id == only) &&
+        bool is_requested = only == 0 ? members.members[i].is_voter : id == only;
+        if (id >= from && (found == 0 || id < found) && is_requested &&
             is_reachable(command->node, id) == wants_reachable)
             found = id;
     }

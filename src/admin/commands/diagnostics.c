@@ -290,10 +290,10 @@ put_client_addresses(const struct node *n, const char *host, long port, struct j
     }
     for (uint32_t i = 0; i < members.count; i++)
         if (members.members[i].id == n->config->node_id &&
-            address_parse(members.members[i].address, &own) == ST_OK)
+            address_parse(members.members[i].address, &own) == ST_OK && members.members[i].is_voter)
             put_client_address(w, is_loopback_host(own.host) ? host : own.host, port);
     for (uint32_t i = 0; i < members.count; i++) {
-        if (members.members[i].id == n->config->node_id ||
+        if (members.members[i].id == n->config->node_id || !members.members[i].is_voter ||
             address_parse(members.members[i].address, &a) != ST_OK)
             continue;
         long shift = strcasecmp(a.host, own.host) == 0

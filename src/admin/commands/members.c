@@ -154,6 +154,64 @@ print_lack(struct bytes *text, const struct storage_lack *lack)
                      store);
 }
 
+/* Returns a member that is down and may have the segments for which the change waits, or 0. */
+static uint64_t
+find_absent_source(const struct rlog_status *s, const struct rlog_change *change, uint64_t lacking)
+{
+    for (const struct rlog_peer_status *p = s->peers; p < s->peers + s->peer_count; p++)
+        if (!p->is_connected && (lacking == change->id ? p->is_voter : p->id == change->id))
+            return p->id;
+    return 0;
+}
+
+static void
+print_wait(struct bytes *text,
+           const struct rlog_status *s,
+           const struct rlog_change *change,
+           const struct storage_lack *lack)
+{
+    unsigned long long absent = find_absent_source(s, change, lack->node);
+    if (absent == 0 || lack->segments == 0) {
+        print_lack(text, lack);
+        return;
+    }
+    bytes_printf(text,
+                 ", and node %llu is down and may have the only copy (see '%s status'). Start it. "
+                 "If its disk is lost, 'cluster remove %llu --force' gives up the messages in "
+                 "those segments",
+                 absent, store_kind_name(lack->kind), absent);
+}
+
+/* Warns if the departure of the voter `id` leaves a cluster that cannot survive a failure. */
+static void
+print_few_voters(struct command *command, uint64_t id)
+{
+    struct rlog_members members;
+    uint32_t voters = 0;
+    node_members(command->node, &members);
+    for (uint32_t i = 0; i < members.count; i++)
+        voters += members.members[i].is_voter && members.members[i].id != id;
+    if (voters < 3)
+        bytes_printf(&command->text,
+                     ". The cluster has only %s, so it stops if a voter fails. To add a voter, "
+                     "invite and start a node, and run 'holdfastctl cluster add ID HOST:PORT'",
+                     voters == 1 ? "one voter" : "two voters");
+}
+
+static void
+print_done(struct command *command, const struct rlog_change *change)
+{
+    static const char *const results[] = {[RLOG_TARGET_STANDBY] = "a standby",
+                                          [RLOG_TARGET_VOTER] = "a voter",
+                                          [RLOG_TARGET_REMOVED] = "no longer a member"};
+    bytes_printf(&command->text, "node %llu is %s", (unsigned long long)change->id,
+                 results[change->target]);
+    if (change->target == RLOG_TARGET_REMOVED)
+        print_few_voters(command, change->id);
+    else if (!is_up(command->node, change->id))
+        bytes_put_text(&command->text, ", but it is not connected: see its log");
+}
+
 static void
 print_change(struct command *command,
              const struct rlog_status *s,
@@ -162,40 +220,40 @@ print_change(struct command *command,
              enum rlog_change_state state)
 {
     const struct rlog_peer_status *p = find_peer(s, change->id);
+    struct rlog_members members;
     bool is_connected = p != NULL && p->is_connected;
     uint64_t lag = is_connected ? rlog_peer_lag(s, p) : 0;
+    bool has_caught_up = is_connected && lag <= RLOG_CHANGE_NEAR;
+    bool is_standby = change->target == RLOG_TARGET_STANDBY && state == RLOG_CHANGE_DONE;
+    bool has_log =
+        has_caught_up &&
+        p->match_index >= rlog_newest_members(replica_rlog(command->node->replica), &members);
+    bool lacks_files = state == RLOG_CHANGE_NEEDED || (is_standby && has_log && lack->node != 0);
     struct json_writer w = command_begin_json(command);
     json_put_u64(&w, "id", change->id);
     json_put_bool(&w, "done", state == RLOG_CHANGE_DONE);
     json_put_string(&w, "state", state_name(state));
     json_put_string(&w, "detail", rlog_change_name(state));
     json_put_bool(&w, "connected", is_connected);
-    json_put_bool(&w, "caught_up", is_connected && lag <= RLOG_CHANGE_NEAR);
+    json_put_bool(&w, "caught_up", has_caught_up);
     json_put_u64(&w, "lag", lag);
     json_put_u64(&w, "leader", s->id);
-    if (state == RLOG_CHANGE_NEEDED)
+    if (is_standby)
+        json_put_bool(&w, "complete", has_log && !lacks_files);
+    if (lacks_files)
         json_put_u64(&w, "missing_segments", lack->segments);
     json_object_end(&w);
     if (state == RLOG_CHANGE_DONE)
-        bytes_printf(&command->text, "node %llu is %s", (unsigned long long)change->id,
-                     change->target == RLOG_TARGET_REMOVED   ? "no longer a member"
-                     : change->target == RLOG_TARGET_STANDBY ? "a member"
-                                                             : "a voter");
+        print_done(command, change);
     else
         bytes_printf(&command->text, "node %llu: %s", (unsigned long long)change->id,
                      rlog_change_name(state));
-    if (state == RLOG_CHANGE_DONE && change->target != RLOG_TARGET_REMOVED &&
-        !is_up(command->node, change->id))
-        bytes_put_text(&command->text, ", but it is not connected: see its log");
-    if (state == RLOG_CHANGE_NEEDED && change->target == RLOG_TARGET_REMOVED &&
-        lack->segments > 0 && !is_up(command->node, change->id))
-        bytes_printf(&command->text,
-                     ", and this node is down and may have the only copy (see '%s "
-                     "status'). Start it. If its disk is lost, 'cluster remove %llu --force' "
-                     "gives up the messages in those segments",
-                     store_kind_name(lack->kind), (unsigned long long)change->id);
-    else if (state == RLOG_CHANGE_NEEDED)
-        print_lack(&command->text, lack);
+    if (is_standby && is_connected)
+        bytes_put_text(&command->text, lacks_files ? ", but it does not have all segment files yet"
+                                       : has_log   ? " with a complete copy"
+                                                   : ", but it is still catching up");
+    if (lacks_files)
+        print_wait(&command->text, s, change, lack);
     command_done(command);
 }
 
@@ -208,6 +266,11 @@ refuse_change(struct command *command,
     bool is_member = rlog_members_find(now, change->id) != NULL;
     if (change->target == RLOG_TARGET_REMOVED)
         command_fail(command, EXIT_REFUSED, "cannot remove node %llu: it is the last voter", id);
+    else if (change->target == RLOG_TARGET_STANDBY && rlog_members_is_sole_voter(now, change->id))
+        command_fail(command, EXIT_REFUSED,
+                     "node %llu cannot become a standby: it is the last voter. First give another "
+                     "node a vote with 'cluster add ID'",
+                     id);
     else if (!is_member && change->address == NULL)
         command_fail(command, EXIT_USAGE, "node %llu is not a member yet: specify its HOST:PORT",
                      id);
@@ -242,12 +305,7 @@ static void
 take_step(struct command *command, struct rlog_change *change)
 {
     const struct replica *r = command->node->replica;
-    bool is_removal = change->target == RLOG_TARGET_REMOVED;
-    struct storage_lack lack = storage_find_lack(r, STORE_BACKLOG, is_removal ? change->id : 0);
-    /* Adding a member does not wait until it has all archive segments, because its disk
-     * may be too small for them. */
-    if (is_removal && lack.node == 0)
-        lack = storage_find_lack(r, STORE_ARCHIVE, change->id);
+    struct storage_lack lack = storage_find_change_lack(r, change);
     change->is_needed = lack.node != 0 && !command->options.is_forced;
     struct rlog *log = replica_rlog(command->node->replica);
     struct rlog_status s;
@@ -373,6 +431,26 @@ show_format_version(struct command *command, uint32_t version)
     json_object_end(&w);
 }
 
+static void
+refuse_format_version(struct command *command, uint64_t version)
+{
+    struct rlog_members members;
+    char advice[200] = "";
+    node_members(command->node, &members);
+    for (const struct rlog_member *m = members.members; m < members.members + members.count; m++)
+        if (!m->is_voter && !is_up(command->node, m->id) &&
+            node_max_format_version(command->node, m->id) < version)
+            (void)snprintf(advice, sizeof advice,
+                           ". The standby, node %llu, is down: start it, or run 'cluster remove "
+                           "%llu' and add it again after its upgrade",
+                           (unsigned long long)m->id, (unsigned long long)m->id);
+    command_fail(command, EXIT_REFUSED,
+                 "cannot raise the format version to %llu: every member must be running a release "
+                 "that supports it; 'cluster format-version --json' shows what each member "
+                 "supports%s",
+                 (unsigned long long)version, advice);
+}
+
 /* Shows or raises the format version. After raising it, no node can be downgraded. */
 void
 handle_cluster_format_version(struct command *command)
@@ -395,11 +473,7 @@ handle_cluster_format_version(struct command *command)
         return;
     }
     if (version > node_common_format_version(n)) {
-        command_fail(command, EXIT_REFUSED,
-                     "cannot raise the format version to %llu: every member must be "
-                     "running a release that supports it; 'cluster format-version "
-                     "--json' shows what each member supports",
-                     (unsigned long long)version);
+        refuse_format_version(command, version);
         return;
     }
     enum status st = broker_raise_format_version(b, (uint32_t)version, &batch);

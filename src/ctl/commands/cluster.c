@@ -26,8 +26,8 @@
 struct change {
     const struct options *o;
     const char *words[WORDS_MAX + 1];
-    /* True to wait for the new node to catch up, even after the change is done. */
-    bool must_catch_up;
+    /* True to wait until the standby has a complete copy, even after the change is done. */
+    bool must_complete;
     struct progress progress;
     /* The latest reply, followed by the values parsed from it. */
     struct control_reply reply;
@@ -40,7 +40,7 @@ struct change {
     uint64_t min_lag;
     bool is_done;
     bool is_up;
-    bool has_caught_up;
+    bool is_complete;
     uint64_t moved_ms; /* The time of the last progress. */
 };
 
@@ -57,8 +57,12 @@ read_reply(struct change *c)
     struct slice state = reply_text(&c->reply.fields, "state");
     c->is_done = reply_bool(&c->reply.fields, "done");
     c->is_up = reply_bool(&c->reply.fields, "connected");
-    c->has_caught_up = reply_bool(&c->reply.fields, "caught_up");
-    c->is_fetching = slice_equal_text(state, "needed");
+    /* During an upgrade, the leader may run a release that reports only "caught_up". */
+    bool has_complete = json_find(&c->reply.fields, "complete") != NULL;
+    c->is_complete = reply_bool(&c->reply.fields, has_complete ? "complete" : "caught_up");
+    c->is_fetching = json_find(&c->reply.fields, "missing_segments") != NULL;
+    if (c->is_fetching)
+        state = slice_from_text("needed");
     c->lag = reply_u64(&c->reply.fields, c->is_fetching ? "missing_segments" : "lag");
     c->leader = reply_u64(&c->reply.fields, "leader");
     (void)snprintf(c->state, sizeof c->state, "%.*s", (int)state.size, (const char *)state.data);
@@ -69,7 +73,7 @@ is_over(const struct change *c)
 {
     if (c->reply.exit != CTL_DONE)
         return c->reply.exit != CTL_NO_LEADER;
-    return c->is_done && (!c->must_catch_up || c->has_caught_up);
+    return c->is_done && (!c->must_complete || c->is_complete);
 }
 
 /* Sends the request once. Returns true if it must be repeated. */
@@ -110,7 +114,7 @@ fail_stalled(struct change *c)
     unsigned long long secs = (unsigned long long)o->timeout_secs;
     if (c->reply.exit == CTL_NO_LEADER)
         return control_print(o, &c->reply);
-    if (strcmp(c->state, "apart") == 0 || (c->must_catch_up && !c->is_up))
+    if (strcmp(c->state, "apart") == 0 || (c->must_complete && c->is_done && !c->is_up))
         return ctl_fail(o, CTL_TIMEOUT,
                         "node %s has not connected%s%s for %llu s. Check that holdfastd is running "
                         "there (see its log), that the address matches its cluster-listen, that "
@@ -124,10 +128,10 @@ fail_stalled(struct change *c)
                     (int)c->reply.text.size, (const char *)c->reply.text.data, secs);
 }
 
-/* Repeats the request until the membership change is done. Prints the final reply if it
- * is an error, or if is_last marks this change as the command's last one. */
+/* Repeats the request until the membership change is done, and prints any error. The caller must
+ * free c->reply. */
 static enum ctl_exit
-drive(struct change *c, bool is_last)
+drive(struct change *c)
 {
     enum ctl_exit code = CTL_DONE;
     c->moved_ms = now_monotonic_ms();
@@ -135,96 +139,155 @@ drive(struct change *c, bool is_last)
     while (request_step(c, &code)) { /* Ends after --timeout without progress. */
         if (now_monotonic_ms() - c->moved_ms > c->o->timeout_secs * 1000) {
             ctl_progress_end(&c->progress);
-            code = fail_stalled(c);
-            control_reply_fini(&c->reply);
-            return code;
+            return fail_stalled(c);
         }
         pause_a_while();
     }
     ctl_progress_end(&c->progress);
-    if (code == CTL_DONE && (is_last || c->reply.exit != CTL_DONE))
+    return code == CTL_DONE && c->reply.exit != CTL_DONE ? control_print(c->o, &c->reply) : code;
+}
+
+static enum ctl_exit
+drive_and_print(struct change *c)
+{
+    enum ctl_exit code = drive(c);
+    if (code == CTL_DONE)
         code = control_print(c->o, &c->reply);
     control_reply_fini(&c->reply);
+    return code;
+}
+
+enum role { ROLE_NONE, ROLE_STANDBY, ROLE_VOTER };
+
+/* What a command needs to know about the members before it changes them. */
+struct roles {
+    enum role old_role;
+    enum role new_role;
+    bool has_other_address; /* True if the new node is a member at another address. */
+    uint32_t voters;
+};
+
+static struct roles
+parse_roles(const struct control_reply *reply,
+            uint64_t old_id,
+            uint64_t new_id,
+            const char *address)
+{
+    struct roles roles = {};
+    struct slice element;
+    struct json_object member;
+    json_object_init(&member);
+    for (struct slice rest = reply_array(&reply->fields, "members");
+         reply_next(&rest, &element) && reply_parse(element, &member);) {
+        bool is_standby = slice_equal_text(reply_text(&member, "role"), "standby");
+        enum role role = is_standby ? ROLE_STANDBY : ROLE_VOTER;
+        roles.voters += !is_standby;
+        if (reply_u64(&member, "id") == old_id)
+            roles.old_role = role;
+        if (reply_u64(&member, "id") == new_id) {
+            roles.new_role = role;
+            roles.has_other_address = !slice_equal_text(reply_text(&member, "address"), address);
+        }
+    }
+    json_object_fini(&member);
+    return roles;
+}
+
+/* new_node is an id and an address. old_id is 0 if no node is replaced. */
+static enum ctl_exit
+request_roles(const struct options *o, uint64_t old_id, char **new_node, struct roles *ret_roles)
+{
+    struct options plain = control_plain_options(o);
+    struct change c = {.o = &plain, .words = {"cluster", "members"}};
+    enum ctl_exit code;
+    uint64_t deadline_ms = now_monotonic_ms() + o->timeout_secs * 1000;
+    while (request_step(&c, &code) && c.reply.exit == CTL_NO_LEADER &&
+           now_monotonic_ms() < deadline_ms)
+        pause_a_while();
+    if (code == CTL_DONE && c.reply.exit != CTL_DONE)
+        code = control_print(o, &c.reply);
+    if (code == CTL_DONE)
+        *ret_roles = parse_roles(&c.reply, old_id, strtoull(new_node[0], NULL, 10), new_node[1]);
+    control_reply_fini(&c.reply);
     return code;
 }
 
 enum ctl_exit
 ctl_cluster_add(const struct options *o, char **argv)
 {
-    struct change c = {.o = o, .words = {"cluster", "add", argv[0], argv[1]}};
-    return drive(&c, true);
+    struct options add = *o;
+    struct change c = {.o = &add,
+                       .words = {"cluster", "add", argv[0], argv[1]},
+                       .must_complete = o->given[OPTION_STANDBY]};
+    struct roles roles = {};
+    enum ctl_exit code =
+        argv[1] == NULL || c.must_complete ? CTL_DONE : request_roles(o, 0, argv, &roles);
+    if (code != CTL_DONE)
+        return code;
+    if (roles.new_role == ROLE_STANDBY && roles.has_other_address) {
+        add.given[OPTION_STANDBY] = true;
+        ctl_note(o,
+                 "node %s has no vote, and a new address does not change that. To give it a vote, "
+                 "run 'holdfastctl cluster add %s'",
+                 argv[0], argv[0]);
+    }
+    return drive_and_print(&c);
 }
 
 enum ctl_exit
 ctl_cluster_remove(const struct options *o, char **argv)
 {
     struct change c = {.o = o, .words = {"cluster", "remove", argv[0]}};
-    return drive(&c, true);
+    return drive_and_print(&c);
 }
 
-/* Returns true if the reply to cluster members lists the node. */
+/* Returns true if the new node of a replacement must be a standby. A resumed replacement may have
+ * demoted the old node, but only after it has promoted the new one. If the old node is gone, a vote
+ * is missing only if the number of voters is even. */
 static bool
-is_member(const struct control_reply *members, const char *id)
+is_standby_replaced(const struct roles *roles)
 {
-    struct slice rest = reply_array(&members->fields, "members");
-    struct slice element;
-    struct json_object member;
-    bool is_found = false;
-    json_object_init(&member);
-    while (!is_found && reply_next(&rest, &element))
-        is_found =
-            reply_parse(element, &member) && reply_u64(&member, "id") == strtoull(id, NULL, 10);
-    json_object_fini(&member);
-    return is_found;
+    if (roles->new_role == ROLE_VOTER)
+        return false;
+    return roles->old_role == ROLE_NONE ? roles->voters % 2 == 1 : roles->old_role == ROLE_STANDBY;
 }
 
-/* Fails if neither node is a member. An interrupted replacement always leaves one of them in the
- * cluster, because it adds the new node before it removes the old one. */
-static enum ctl_exit
-check_old_node(const struct options *o, const char *old_id, const char *new_id)
-{
-    struct change c = {.o = o, .words = {"cluster", "members"}};
-    enum ctl_exit code;
-    uint64_t deadline_ms = now_monotonic_ms() + o->timeout_secs * 1000;
-    while (request_step(&c, &code) && c.reply.exit == CTL_NO_LEADER &&
-           now_monotonic_ms() < deadline_ms)
-        pause_a_while();
-    if (code == CTL_DONE && c.reply.exit != CTL_DONE) {
-        code = control_print(o, &c.reply);
-    } else if (code == CTL_DONE && !is_member(&c.reply, old_id)) {
-        if (is_member(&c.reply, new_id))
-            ctl_note(o, "node %s is not listed as a member. Resuming the addition of node %s",
-                     old_id, new_id);
-        else
-            code = ctl_fail(o, CTL_NOT_FOUND,
-                            "cannot replace node %s: it is not a member. Check its id with "
-                            "'cluster members', or use 'cluster add' if it was already removed",
-                            old_id);
-    }
-    control_reply_fini(&c.reply);
-    return code;
-}
-
-/* Adds the new node as a standby and lets it catch up before removing the old node, so
- * that the cluster has fewer voters for only one step. */
+/* Gives the new node the old node's role, and then removes the old node. The cluster therefore never
+ * has fewer voters than before, and the old node is not needed for any step after its removal. */
 enum ctl_exit
 ctl_cluster_replace(const struct options *o, char **argv)
 {
-    struct options standby = *o;
-    standby.given[OPTION_STANDBY] = true;
-    struct change in = {
-        .o = &standby, .words = {"cluster", "add", argv[1], argv[2]}, .must_catch_up = true};
+    struct options add = *o;
+    struct change in = {.o = &add, .words = {"cluster", "add", argv[1], argv[2]}};
     struct change out = {.o = o, .words = {"cluster", "remove", argv[0]}};
-    struct change vote = {.o = o, .words = {"cluster", "add", argv[1], argv[2]}};
-    if (strtoull(argv[0], NULL, 10) == strtoull(argv[1], NULL, 10))
+    struct roles roles = {};
+    uint64_t old_id = strtoull(argv[0], NULL, 10);
+    if (old_id == strtoull(argv[1], NULL, 10))
         return ctl_fail(o, CTL_USAGE, "the new node needs a different id from the old node (%s)",
                         argv[0]);
-    enum ctl_exit code = check_old_node(o, argv[0], argv[1]);
+    enum ctl_exit code = request_roles(o, old_id, argv + 1, &roles);
+    if (code != CTL_DONE)
+        return code;
+    if (roles.old_role == ROLE_NONE && roles.new_role == ROLE_NONE)
+        return ctl_fail(o, CTL_NOT_FOUND,
+                        "cannot replace node %s: it is not a member. Check its id with "
+                        "'cluster members', or use 'cluster add' if it was already removed",
+                        argv[0]);
+    if (roles.old_role == ROLE_NONE)
+        ctl_note(o, "node %s is not listed as a member. Resuming the addition of node %s", argv[0],
+                 argv[1]);
+    in.must_complete = add.given[OPTION_STANDBY] = is_standby_replaced(&roles);
+    code = drive(&in);
     if (code == CTL_DONE)
-        code = drive(&in, false);
-    if (code == CTL_DONE)
-        code = drive(&out, false);
-    return code == CTL_DONE ? drive(&vote, true) : code;
+        code = drive(&out);
+    if (code == CTL_DONE) {
+        bytes_printf(&in.reply.text, ", and %.*s", (int)out.reply.text.size,
+                     (const char *)out.reply.text.data);
+        code = control_print(o, &in.reply);
+    }
+    control_reply_fini(&in.reply);
+    control_reply_fini(&out.reply);
+    return code;
 }
 
 /* --- invite --- */

@@ -16,7 +16,7 @@
 #define PORT_BYTES 24
 #define PROBE_SECS 3
 
-enum membership { MEMBER_CONNECTED, MEMBER_DISCONNECTED, MEMBER_NONE };
+enum membership { MEMBER_CONNECTED, MEMBER_DISCONNECTED, MEMBER_NONE, MEMBER_STANDBY };
 
 static bool
 next_address(const char **at, struct dial_address *ret_address)
@@ -197,8 +197,12 @@ find_membership(struct slice members, const char *host)
         struct slice address = reply_text(&member, "address");
         (void)snprintf(url, sizeof url, "https://%.*s", (int)address.size,
                        (const char *)address.data);
-        if (dial_parse(slice_from_text(url), &a) == NULL && strcasecmp(a.host, host) == 0)
+        if (dial_parse(slice_from_text(url), &a) != NULL || strcasecmp(a.host, host) != 0)
+            continue;
+        if (!slice_equal_text(reply_text(&member, "role"), "standby"))
             found = reply_bool(&member, "connected") ? MEMBER_CONNECTED : MEMBER_DISCONNECTED;
+        else if (found == MEMBER_NONE)
+            found = MEMBER_STANDBY;
     }
     json_object_fini(&member);
     return found;
