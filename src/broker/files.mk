@@ -146,7 +146,9 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/tenant/quota.c src/broker/tenant/quota.h \
 	src/broker/tenant/storage_quota.c src/broker/tenant/storage_quota.h \
 	src/broker/publish/unroutable.c src/broker/publish/unroutable.h \
+	src/broker/trash/erase_schedules.c src/broker/trash/erase_schedules.h \
 	src/broker/trash/eviction.c src/broker/trash/eviction.h \
+	src/broker/trash/recreate.c src/broker/trash/recreate.h \
 	src/broker/trash/trash_bounds.c src/broker/trash/trash_bounds.h \
 	src/broker/topic/archive.h \
 	src/broker/topic/archive_trim.c src/broker/topic/archive_trim.h \

@@ -33,8 +33,11 @@ has_created(const struct access_key *key, const struct queue *q)
            (key->quotas.is_exempt || slice_equal_text(id_of(key), q->tenant->id));
 }
 
-static enum grant_level
-binding_level(const struct state *s, const struct access_key *key, const char *from, const char *to)
+enum grant_level
+grants_key_of_binding(const struct state *s,
+                      const struct access_key *key,
+                      const char *from,
+                      const char *to)
 {
     const struct queue *topic = state_queue_by_name(s, slice_from_text(from));
     if (topic != NULL && !topic_is_exchange(topic))
@@ -59,7 +62,7 @@ subscription_level(const struct state *s,
     struct slice fallback = sub->fields.options.fallback;
     if (fallback.size > 0 && !access_allows(s, key, (const char *)fallback.data, ACCESS_PUBLISH))
         return GRANT_NONE;
-    return binding_level(s, key, sub->topic->name, subscription_queue_name(sub));
+    return grants_key_of_binding(s, key, sub->topic->name, subscription_queue_name(sub));
 }
 
 struct target {
@@ -124,6 +127,19 @@ allows_target(const struct state *s,
                                      access_allows(s, key, t->name, ACCESS_PUBLISH));
 }
 
+const char *
+grants_target_kind(const struct queue *q)
+{
+    return target_of(q->state, q).kind;
+}
+
+bool
+grants_key_allows_target(const struct state *s, const struct access_key *key, const struct queue *q)
+{
+    const struct target t = target_of(s, q);
+    return allows_target(s, key, q->name, &t);
+}
+
 /* --- The current actor --- */
 
 struct slice
@@ -138,7 +154,7 @@ grants_of_binding(struct broker *b, const char *topic, const char *destination)
     if (b->actor.kind != ACTOR_KEY)
         return GRANT_CREATE;
     const struct access_key *key = authz_find_key(b, grants_creator(b));
-    return key == NULL ? GRANT_NONE : binding_level(b->state, key, topic, destination);
+    return key == NULL ? GRANT_NONE : grants_key_of_binding(b->state, key, topic, destination);
 }
 
 static bool
@@ -321,9 +337,8 @@ keep_forwarded(const struct queue *q, struct bytes *map, struct record_settings_
         add_setting(set, SETTING_ON_OVERFLOW, ON_OVERFLOW_REJECT);
 }
 
-/* The messages that fail afterwards stay in the queue, unless it was set to discard them. */
-static void
-remove_target(struct broker *b, const struct queue *q)
+void
+grants_remove_target(struct broker *b, const struct queue *q)
 {
     static const char *const attributes[] = {METADATA_FORWARD_EXCHANGE, METADATA_FORWARD_KEY,
                                              METADATA_ALTERNATE, METADATA_ALTERNATE_TOPIC};
@@ -366,7 +381,7 @@ search_target(struct broker *b, struct grants_search *search, const struct queue
     if (removes || search->lists_rest)
         add_route(search, t.kind, q, t.name, removes);
     if (removes)
-        remove_target(b, q);
+        grants_remove_target(b, q);
 }
 
 static void

@@ -34,6 +34,21 @@ enum grant_level grants_of_binding(struct broker *b, const char *topic, const ch
  * exchange that the current actor may not use. */
 bool grants_allow_forwarding(struct broker *b, struct slice name, struct slice map);
 
+/* Works like grants_of_binding() for an access key. */
+enum grant_level grants_key_of_binding(const struct state *s,
+                                       const struct access_key *key,
+                                       const char *from,
+                                       const char *to);
+/* Returns a static text such as "dead-letter exchange", or NULL if q has no target. */
+const char *grants_target_kind(const struct queue *q);
+/* Returns true if the key could give q the target that it has. */
+bool grants_key_allows_target(const struct state *s,
+                              const struct access_key *key,
+                              const struct queue *q);
+/* Removes the target of q. The messages that fail afterwards stay in the queue, unless it was set to
+ * discard them. */
+void grants_remove_target(struct broker *b, const struct queue *q);
+
 /* Makes the current actor the creator of the target of q, which that actor has just set or removed. */
 void grants_record_target(struct broker *b, const struct queue *q);
 /* Makes the current actor the creator of a route that it has repeated, if it has the permissions. */

@@ -38,7 +38,7 @@
 #include "queue/record/record_check.h"
 #include "queue/task.h"
 #include "queue/topic/subscription.h"
-#include "queue/trash/trash.h"
+#include "queue/trash/definition.h"
 
 #include <assert.h>
 
@@ -95,10 +95,11 @@ static bool
 would_move(const struct search *search, const struct message *m)
 {
     const struct queue *to = state_queue(search->b->state, search->bulk->move_to);
-    bool moves =
-        to != NULL && m->fields.durability > 0 && !m->is_damaged && !job_index_is_taken(to, m);
+    bool stays_dead = message_returns_dead(m);
+    bool moves = to != NULL && m->fields.durability > 0 && !m->is_damaged &&
+                 (stays_dead || !job_index_is_taken(to, m));
     search->result->taken += !moves;
-    search->result->may_expire |= moves && trim_may_expire(to, m);
+    search->result->may_expire |= moves && !stays_dead && trim_may_expire(to, m);
     return moves;
 }
 

@@ -18,6 +18,7 @@
 #include "broker/core/dead_letters.h"
 #include "broker/core/internal.h"
 #include "broker/core/lifetime.h"
+#include "broker/delivery/forward.h"
 #include "broker/delivery/forwarded.h"
 #include "broker/delivery/trim.h"
 #include "broker/delivery/withdrawn_jobs.h"
@@ -30,9 +31,10 @@
 #include "queue/jobs/job_index.h"
 #include "queue/message/keys.h"
 #include "queue/record/record_check.h"
+#include "queue/snapshot/digest.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
-#include "queue/trash/trash.h"
+#include "queue/trash/definition.h"
 
 #include <assert.h>
 #include <string.h>
@@ -301,10 +303,12 @@ check_capacity(const struct step *step,
     addition_add(added, message_cost_bytes(m), message_length_bytes(m));
     if (to == m->queue)
         added->size.messages = added->size.memory_bytes = 0;
+    if (message_returns_dead(m))
+        added->size.waiting = added->size.waiting_bytes = 0;
     added->ignores_delayed = step->task->kind == TASK_PROMOTE;
     enum failure code =
         admission_check_limits(step->b, leader_queue_use(to), ADMIT_OPERATOR, added);
-    if (code != FAILURE_TARGET_EXPIRES && step->task->forbids_expiry &&
+    if (code != FAILURE_TARGET_EXPIRES && step->task->forbids_expiry && !message_returns_dead(m) &&
         trim_may_expire(to, step->task->kind == TASK_PROMOTE ? NULL : m))
         return FAILURE_MAY_EXPIRE;
     return code == FAILURE_NONE || code == FAILURE_TARGET_EXPIRES ? code : FAILURE_TARGET_FULL;
@@ -341,11 +345,14 @@ move(struct broker *b, struct message *m, struct queue *to, struct step *step)
     log_move(step, m, to->next_order);
     delay_message_leaves(leader_queue_use(m->queue), m);
     bool is_merged = to != m->queue && !queue_id_is_free(to, &m->id);
-    bool was_delayed = m->ready_ms > step->timestamp_ms;
+    bool stays_dead = message_returns_dead(m);
+    bool was_delayed = !stays_dead && m->ready_ms > step->timestamp_ms;
     step->merged += is_merged;
     message_redrive(b->state, m, to, to->next_order, step->timestamp_ms);
     if (was_delayed && !is_merged)
         delay_message_waits(b, leader_queue_use(to), m);
+    if (stays_dead && !is_merged)
+        forward_soon(b, m);
     lifetime_note_use(b, leader_queue_use(to));
     dispatch_soon(b, leader_queue_use(to));
 }
@@ -389,7 +396,8 @@ destination_of(const struct step *step, const struct message *m)
     struct queue *to = task_destination(step->b->state, step->task, m);
     if (to == NULL)
         step->task_runner->has_strays = true;
-    else if (step->task->kind != TASK_PROMOTE && job_index_is_taken(to, m))
+    else if (step->task->kind != TASK_PROMOTE && !message_returns_dead(m) &&
+             job_index_is_taken(to, m))
         return NULL;
     return to;
 }
@@ -890,9 +898,13 @@ plan_restore(const struct broker *b,
              const struct task_spec *spec,
              struct queue_task *task)
 {
-    const char *source = spec->bin->bin->source_name;
-    task->restore = (struct task_restore){spec->bin->number, spec->last_bin,
-                                          bin_source_hash(spec->bin), .orderer = spec->orderer};
+    const char *source = spec->includes_dlq ? q->name : spec->bin->bin->source_name;
+    task->restore =
+        (struct task_restore){.bin = spec->bin->number,
+                              .last_bin = spec->last_bin,
+                              .source_hash = digest_mix_bytes(DIGEST_SEED, slice_from_text(source)),
+                              .includes_dlq = spec->includes_dlq,
+                              .orderer = spec->orderer};
     task->total = count_in_bins(b->state, &task->restore, spec->bin->number);
     if (spec->max != 0 && spec->max < task->total)
         task->total = spec->max;
