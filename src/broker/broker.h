@@ -291,6 +291,9 @@ struct queue_live {
  * 0. */
 void broker_queue_live(const struct broker *b, const struct queue *q, struct queue_live *ret_live);
 
+/* Returns queue_live.held_until_ms in constant time. */
+uint64_t broker_held_until_ms(const struct broker *b, const struct queue *q);
+
 /* Returns the cluster time of the last tick, or the state's timestamp on a follower. */
 uint64_t broker_cluster_time_ms(const struct broker *b);
 /* Returns how many requests were rejected with an error code (rpc/error.h) since the

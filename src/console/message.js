@@ -5,7 +5,7 @@ import { h } from "./dom.js";
 import { editFinder } from "./edits.js";
 import { clock, count, date, duration, exactDate, isBin, route, size } from "./format.js";
 import { formatJson } from "./json.js";
-import { PROMOTE_VERBS, lastListed } from "./messages.js";
+import { HOLD_NOTE, PROMOTE_VERBS, lastListed } from "./messages.js";
 import { outcomeDetails, outcomeLabel } from "./outcomes.js";
 import {
   confirmAction,
@@ -88,8 +88,21 @@ export function followMessage(id, queue, known) {
   };
 }
 
+/** Describes the withdrawn job for which a job waits. */
+function describePredecessor({ session, until_ms }) {
+  const consumer = session ? `consumer ${session}` : "a consumer of SQS or SMQ";
+  const end = until_ms ? `, at most until ${clock(until_ms)}` : "";
+  return `The job waits for the replaced or cancelled job with its id, which ${consumer} may still be running${end}.`;
+}
+
 export function describeState(message) {
   if (message.state !== "gone" && isBin(message.queue)) return "The message is in the trash.";
+  if (message.waits_for) {
+    const delay = message.ready_ms
+      ? ` It is also delayed for another ${duration(message.ready_ms - message.at_ms)}.`
+      : "";
+    return describePredecessor(message.waits_for) + delay;
+  }
   switch (message.state) {
     case "dead":
       return [
@@ -179,14 +192,14 @@ function attributes(message) {
   ];
 }
 
-function buttons({ id, queue, state, reason, origin }) {
+function buttons({ id, queue, state, reason, origin, waits_for }) {
   const redrive = action(async () => {
     const { failure } = await runWithExpiryCheck("dlq/redrive", { queue, id });
     showToast(failure ?? `The message is back in ${origin ?? "the queue"}.`);
   });
   const promote = action(async () => {
-    await runWithExpiryCheck("msg/promote", { queue, id });
-    showToast("The message is ready.");
+    const { held_until_ms } = await runWithExpiryCheck("msg/promote", { queue, id });
+    showToast(`The message is ready.${held_until_ms ? HOLD_NOTE : ""}`);
   });
   const confirmation = {
     title: "Delete this message?",
@@ -208,7 +221,9 @@ function buttons({ id, queue, state, reason, origin }) {
     mayAct &&
       (origin ? state !== "in_flight" : state === "dead" && reason !== "damaged") &&
       mainButton("Redrive 1", redrive),
-    mayAct && state in PROMOTE_VERBS && mainButton(PROMOTE_VERBS[state], promote),
+    mayAct &&
+      (waits_for || state in PROMOTE_VERBS) &&
+      mainButton(waits_for ? "Start anyway" : PROMOTE_VERBS[state], promote),
     mayAct && button("Delete 1", () => confirmAction(confirmation)),
   ];
 }

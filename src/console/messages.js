@@ -42,6 +42,8 @@ const isHoveredOrFocused = () => document.querySelector("#messages tbody:is(:hov
 
 /** The states from which a message can be promoted, and the labels of its button. */
 export const PROMOTE_VERBS = { retrying: "Retry now", delayed: "Deliver now" };
+/** Follows the result of a promotion in a held queue. */
+export const HOLD_NOTE = " A snooze holds the queue until you resume it or the hold ends.";
 
 function promoteAllButton(queue, state) {
   function ask({ promoted: total, remaining_archived, warning }, answer) {
@@ -56,8 +58,8 @@ function promoteAllButton(queue, state) {
       ],
       verb: warning ? "Promote all anyway" : "Promote all",
       async work() {
-        await answer(warning ? { yes: true } : {});
-        return "The promotion has started.";
+        const { held_until_ms } = await answer(warning ? { yes: true } : {});
+        return `The promotion has started.${held_until_ms ? HOLD_NOTE : ""}`;
       },
     });
   }

@@ -8,7 +8,7 @@ import { deleteButton } from "./create.js";
 import { deadLetterFinder, deadLetters, deadText, heldDeadLetters, messageCount } from "./dead-letters.js";
 import { h } from "./dom.js";
 import { bindToExchangeButton } from "./exchanges.js";
-import { count, number, route, topicName } from "./format.js";
+import { clock, count, number, route, topicName } from "./format.js";
 import { historySection, isRange } from "./history.js";
 import { messageList } from "./messages.js";
 import { outcomeList } from "./outcomes.js";
@@ -44,7 +44,7 @@ const isUnused = (queue) =>
   messageCount(queue) + queue.session_count + queue.polls === 0 &&
   ![...queue.history.in, ...queue.depth_history.depth, ...queue.depth_history.dead].some(Boolean);
 
-function pauseButton({ queue: name, paused }, suffix = "") {
+function pauseButton({ queue: name, paused, held_until_ms }, suffix = "") {
   const resume = action(async () => {
     await runCommand("queue/resume", { name });
     showToast(`Resumed ${name}.`);
@@ -58,7 +58,10 @@ function pauseButton({ queue: name, paused }, suffix = "") {
       return `${name} is paused.`;
     },
   };
-  return paused ? mainButton(`Resume${suffix}`, resume) : button(`Pause${suffix}`, () => confirmAction(confirmation));
+  return [
+    (paused || held_until_ms) && mainButton(`Resume${suffix}`, resume),
+    !paused && button(`Pause${suffix}`, () => confirmAction(confirmation)),
+  ];
 }
 
 function purgeHandler({ queue }) {
@@ -200,6 +203,8 @@ export function queueScreen(name, range) {
           button("Purge", purgeHandler(queue)),
         ],
       ),
+      queue.held_until_ms &&
+        h("p.soft", `A snooze holds this queue until ${clock(queue.held_until_ms)}. Resume ends the hold.`),
       figures(queue, dead),
       trashLink(name, inTrash),
       problems(

@@ -47,6 +47,7 @@ export const badges = (queue) => [
   queue.exchange_type && h("span.badge", "Exchange"),
   queue.temporary && h("span.badge", "Temporary"),
   isPaused(queue) && h("span.badge.paused", "Paused"),
+  queue.held_until_ms && h("span.badge.paused", "Held"),
   policyBadges(queue),
   hostNote(queue.queue),
 ];

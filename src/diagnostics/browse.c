@@ -11,9 +11,11 @@
 #include "broker/core/message_history.h"
 #include "broker/operator/dead_letter_notes.h"
 #include "broker/operator/match.h"
+#include "diagnostics/waits.h"
 #include "encoding/amqp091_death.h"
 #include "protocol/content/description.h"
 #include "queue/backlog/backlog.h"
+#include "queue/jobs/withdrawn.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
 #include "queue/message/origin.h"
@@ -122,6 +124,8 @@ put_fields(struct json_writer *w,
         json_put_u64(w, "ready_ms", m->ready_ms);
     if (state == BROWSE_IN_FLIGHT && m->state == MESSAGE_UNACKED)
         json_put_u64(w, "session", m->consumer->number);
+    if (withdrawn_predecessor(m) != NULL)
+        waits_put_predecessor(w, m->queue, withdrawn_predecessor(m));
     struct slice origin = origin_of(m).name;
     if (origin.size > 0)
         json_put_text(w, "origin", utf8_prefix(origin, origin.size));

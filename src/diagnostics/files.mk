@@ -22,4 +22,5 @@ src_diagnostics_libdiagnostics_a_SOURCES = \
 	src/diagnostics/sample.c src/diagnostics/sample.h \
 	src/diagnostics/subscriptions.c \
 	src/diagnostics/subscriptions.h \
+	src/diagnostics/waits.c src/diagnostics/waits.h \
 	src/diagnostics/walk.c src/diagnostics/walk.h

@@ -17,6 +17,7 @@
 #include "diagnostics/groups.h"
 #include "diagnostics/phrase.h"
 #include "diagnostics/reasons.h"
+#include "diagnostics/waits.h"
 #include "queue/fence.h"
 #include "queue/message/drops.h"
 #include "queue/message/waiting.h"
@@ -137,33 +138,32 @@ consumer_limit(struct problem_text *s, const struct problem_subject *of)
                "max-subscriber-capacity=auto' and restart the consumer.");
 }
 
-/* Explains why a queue's messages are not being consumed, if delivery is paused,
- * blocked or failing. Otherwise writes nothing and returns false. */
+/* Explains why a queue's messages are not being consumed, with all causes up to `last`. Failing
+ * deliveries replace the causes that do not stop the whole queue. Returns false if it has written
+ * nothing. */
 static bool
-explain_stall(struct problem_text *s, const struct problem_subject *of)
+explain_waits(struct problem_text *s, const struct problem_subject *of, enum wait_cause last)
 {
     const struct queue_sample *f = of->queue;
-    if (f->is_delivery_paused) {
-        bytes_put_text(&s->cause, "Delivery is paused.");
-        advise(s, of, "Run 'holdfastctl queue resume NAME'.");
-    } else if (f->unreadable_segments > 0) {
-        bytes_put_text(&s->cause, "Messages wait behind a backlog segment that cannot be read.");
-        advise(s, of, "See 'holdfastctl backlog status'.");
-    } else if (f->consumers_unresponsive > 0 && f->consumers_unresponsive == f->consumers) {
-        bytes_put_text(&s->cause, "No connected consumer sends heartbeats.");
-        advise(s, of, "Restart the consumers.");
-    } else if (f->outage_ms != 0 || f->high_share_ms != 0) {
+    bool is_failing = f->outage_ms != 0 || f->high_share_ms != 0;
+    bool has_cause = false;
+    struct waits waits;
+    waits_find(f, queue_of(of), of->now_ms, &waits);
+    for (enum wait_cause cause = 0; cause <= (is_failing ? WAIT_UNRESPONSIVE : last); cause++) {
+        if (!waits_have(&waits, cause))
+            continue;
+        if (has_cause) {
+            bytes_put_u8(&s->cause, ' ');
+            bytes_put_u8(&s->next, ' ');
+        }
+        waits_describe(&waits, cause, of->name, of->readable != NULL, &s->cause, &s->next);
+        has_cause = true;
+    }
+    if (is_failing && !has_cause) {
         bytes_put_text(&s->cause, "Deliveries are failing.");
         advise(s, of, "Fix the consumers. More of them would not help.");
-    } else if (f->has_key_limit && f->retrying > 0 && f->in_flight == 0) {
-        bytes_put_text(&s->cause, "Messages wait for a retrying message with the same key.");
-        advise(s, of,
-               "Find it with 'holdfastctl msg search --queue NAME --state retrying', "
-               "and fix the consumer or run 'holdfastctl dlq move ID --queue NAME'.");
-    } else {
-        return false;
     }
-    return true;
+    return is_failing || has_cause;
 }
 
 /* Returns the queue whose dlq commands reach the next message of this dead-letter queue. Returns NULL
@@ -246,7 +246,7 @@ explain_contents(struct problem_text *s, const struct problem_subject *of)
         bytes_printf(&s->cause, "The queue consists mostly of %s in flight.",
                      phrase_counted(max, "message").text);
         advise(s, of, "Look for stuck consumers with 'holdfastctl consumer list --queue NAME'.");
-    } else if (!explain_stall(s, of)) {
+    } else if (!explain_waits(s, of, WAIT_KEY_BUSY)) {
         bytes_put_text(&s->cause, "Messages arrive faster than consumers process them.");
         advise(s, of,
                f->consumers + f->polls + f->in_flight == 0 ? "Start a consumer."
@@ -682,6 +682,11 @@ no_consumer(struct problem_text *s, const struct problem_subject *of)
         explain_blocked_expiry(s, queue_of(of));
         return;
     }
+    /* A consumer that uses short polls gets no deliveries while all messages are blocked. */
+    struct waits waits;
+    waits_find(f, queue_of(of), of->now_ms, &waits);
+    if (!waits_have(&waits, WAIT_NO_CONSUMER) && explain_waits(s, of, WAIT_KEY_BUSY))
+        return;
     bytes_printf(&s->cause,
                  "No consumer is connected, and nothing has been delivered for at least %s.",
                  phrase_duration(sample_age_ms(f->delivered_ms, of->now_ms)).text);
@@ -691,28 +696,11 @@ no_consumer(struct problem_text *s, const struct problem_subject *of)
 static void
 explain_waiting(struct problem_text *s, const struct problem_subject *of)
 {
-    const struct queue_sample *f = of->queue;
     struct groups groups = {.count = 0};
-    bool has_capacity = f->consumers_ready + f->polls > 0;
-    if (explain_stall(s, of))
-        return;
-    bool is_key_bound = has_capacity && f->has_key_limit;
-    if (is_key_bound)
-        bytes_put_text(&s->cause, "Consumers have spare capacity, but key-mode makes "
-                                  "messages wait for others with the same key.");
-    else if (has_capacity || f->consumers == 0)
+    if (!explain_waits(s, of, WAIT_CAPACITY)) {
         bytes_put_text(&s->cause, "Consumers are not receiving messages fast enough.");
-    else if (f->consumers == 1)
-        bytes_put_text(&s->cause, "The only consumer is at full capacity.");
-    else
-        bytes_printf(&s->cause, "All %s consumers are at full capacity.",
-                     phrase_number(f->consumers).text);
-    advise(s, of,
-           is_key_bound ? "Spread the messages over more keys, or process each message faster."
-           : f->slowest_age_ms >= PROBLEM_STUCK_MS
-               ? "Look for stuck consumers with 'holdfastctl consumer list --queue "
-                 "NAME' before you add more."
-               : "Add consumers, or raise their capacity.");
+        advise(s, of, "Add consumers, or raise their capacity.");
+    }
     if (of->readable != NULL)
         groups_by_key(of->readable, SAMPLE_MESSAGES, &groups);
     const struct group *g = dominant(&groups);

@@ -345,6 +345,9 @@ put_counters(struct report *r, const struct queue *q, const struct monitored_que
                     : queue_of_dlq(r->state, q) != NULL ? "dlq"
                                                         : "queue");
     json_put_bool(w, "paused", q->is_paused);
+    uint64_t held_until_ms = broker_held_until_ms(r->broker, q);
+    if (held_until_ms != 0)
+        json_put_u64(w, "held_until_ms", held_until_ms);
     sum_add(&sum, sq);
     put_counts(r, &sum);
     json_put_u64(w, "oldest_age_ms", sq->sample.oldest_age_ms);

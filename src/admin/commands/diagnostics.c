@@ -32,6 +32,7 @@
 #include "diagnostics/policies.h"
 #include "diagnostics/ranking.h"
 #include "diagnostics/report.h"
+#include "diagnostics/waits.h"
 #include "node/certificates.h"
 #include "node/members.h"
 #include "queue/message/bulk.h"
@@ -554,6 +555,36 @@ print_setting(struct command *command, const struct queue *q, enum setting_id id
             bytes_printf(&command->text, " %s", setting_protocol_name(p));
 }
 
+/* Writes the causes for which the ready messages of q wait. */
+static void
+put_waits(struct command *command, struct json_writer *w, const struct queue *q)
+{
+    struct queue_sample sample = {.waiting = 0};
+    struct waits waits;
+    uint64_t now_ms = broker_cluster_time_ms(command_broker(command));
+    sample_read_queue(&sample, command_state(command), command_broker(command), q, now_ms);
+    waits_find(&sample, q, now_ms, &waits);
+    json_array_begin(w, "waits");
+    if (waits.causes != 0)
+        bytes_put_text(&command->text, "Why messages wait:");
+    for (enum wait_cause cause = 0; cause < WAIT_CAUSE_COUNT; cause++) {
+        struct bytes text = {0}, next = {0};
+        if (!waits_have(&waits, cause))
+            continue;
+        waits_describe(&waits, cause, q->name, reads_cb(command, q), &text, &next);
+        json_object_begin(w, NULL);
+        json_put_string(w, "cause", wait_cause_name(cause));
+        json_put_text(w, "text", slice_of(text.data, text.size));
+        json_put_text(w, "next", slice_of(next.data, next.size));
+        json_object_end(w);
+        bytes_printf(&command->text, "\n  %.*s\n    %.*s", (int)text.size, (const char *)text.data,
+                     (int)next.size, (const char *)next.data);
+        bytes_fini(&text);
+        bytes_fini(&next);
+    }
+    json_array_end(w);
+}
+
 void
 handle_queue_explain(struct command *command)
 {
@@ -561,6 +592,7 @@ handle_queue_explain(struct command *command)
     if (q == NULL)
         return;
     struct json_writer w = command_begin_json(command);
+    put_waits(command, &w, q);
     json_array_begin(&w, "settings");
     for (enum setting_group group = 0; group < SETTING_GROUPS; group++) {
         unsigned listed = 0;

@@ -151,8 +151,9 @@ describe_counts(struct command *command, const struct queue *q)
     broker_queue_live(command_broker(command), q, &live);
     if (live.held_until_ms != 0)
         bytes_printf(&command->text,
-                     "\ndelivery is rate-limited until %s: a snooze holds the queue",
-                     command_time(live.held_until_ms).text);
+                     "\ndelivery is rate-limited until %s: a snooze holds the queue, and "
+                     "'queue resume %s' ends that",
+                     command_time(live.held_until_ms).text, q->name);
     bytes_printf(&command->text,
                  "\nmessages %llu, in flight %llu, dead letters %llu, size %llu "
                  "bytes\nretrying %llu, delayed %llu, leased %llu, waiting polls %llu"

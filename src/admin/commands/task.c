@@ -6,6 +6,7 @@
 
 #include "admin/authz.h"
 #include "admin/commands/messages/forwarded.h"
+#include "admin/commands/messages/msg.h"
 #include "admin/commands/subscription.h"
 #include "admin/commands/table.h"
 #include "admin/page.h"
@@ -177,6 +178,8 @@ command_put_task(struct command *command,
         json_put_string(w, "waits_for", waits_for);
         bytes_printf(text, ". It is waiting for %s", waits_for);
     }
+    if (task->kind == TASK_PROMOTE && task == task_by_age(q, 0))
+        command_put_hold(command, w, q);
     json_object_end(w);
     if (task->state == TASK_FAILED)
         bytes_printf(text, ". %s", failure_text(task->failure));

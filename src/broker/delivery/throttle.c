@@ -310,6 +310,13 @@ throttle_held_until_ms(const struct broker *b, const struct leader_queue *lq)
     return left_ms == 0 ? 0 : b->clock.time_ms + left_ms;
 }
 
+uint64_t
+broker_held_until_ms(const struct broker *b, const struct queue *q)
+{
+    const struct leader_queue *lq = b->is_leading ? leader_queue_peek(q) : NULL;
+    return lq == NULL ? 0 : throttle_held_until_ms(b, lq);
+}
+
 void
 throttle_step(struct broker *b, struct leader_queue *lq)
 {

@@ -8,7 +8,9 @@
 #include "base/text/calendar.h"
 #include "broker/operator/operate.h"
 #include "broker/publish/pending.h"
+#include "diagnostics/waits.h"
 #include "queue/jobs/job_index.h"
+#include "queue/jobs/withdrawn.h"
 
 /* Returns the command's queue and the stored job id, which is in `buffer`. On failure, sends an
  * error reply, frees the command and returns NULL. */
@@ -55,11 +57,12 @@ refuse_cancel_cb(struct command *command)
 }
 
 /* Writes a reply in which `field` has `value`. Omits the message of an absent job, and a ready time
- * of 0. */
+ * of 0. `predecessor` is the withdrawn job for which the job waits, or NULL. */
 static void
 put_job(struct command *command,
         const struct queue *q,
         const struct pending_job *job,
+        const struct withdrawn_job *predecessor,
         const char *field,
         const char *value)
 {
@@ -82,6 +85,13 @@ put_job(struct command *command,
         struct value_text id = command_id(&job->id);
         json_put_string(&w, "id", id.text);
         bytes_printf(&command->text, ", message %s", id.text);
+    }
+    if (predecessor != NULL) {
+        waits_put_predecessor(&w, q, predecessor);
+        bytes_put_text(&command->text, "\nit waits for ");
+        waits_print_predecessor(&command->text, q, predecessor);
+        bytes_printf(&command->text, "\nto start it anyway, run 'msg promote %s --queue %s'",
+                     command_id(&job->id).text, q->name);
     }
     json_object_end(&w);
 }
@@ -122,7 +132,8 @@ handle_job_show(struct command *command)
         return;
     struct pending_job job = pending_job_find(b, q, stored);
     if (job.state != JOB_ABSENT) {
-        put_job(command, q, &job, "state", states[job.state]);
+        put_job(command, q, &job, job.state == JOB_IN_FLIGHT ? NULL : withdrawn_find_job(q, stored),
+                "state", states[job.state]);
     } else if (job_index_find_outcome(q, job_id, &outcome)) {
         put_finished(command, q, outcome);
     } else {
@@ -173,7 +184,7 @@ change_job(struct command *command, uint64_t at_ms)
     } else {
         if (at_ms == 0)
             change.job.ready_ms = 0;
-        put_job(command, q, &change.job, "result", at_ms == 0 ? "cancelled" : "rescheduled");
+        put_job(command, q, &change.job, NULL, "result", at_ms == 0 ? "cancelled" : "rescheduled");
     }
     command_wait_batch(command, broker_barrier(b));
 }

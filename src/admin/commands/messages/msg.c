@@ -324,6 +324,18 @@ handle_msg_move(struct command *command)
                      "source queue, use 'dlq redrive SOURCE --all --dry-run'");
 }
 
+void
+command_put_hold(struct command *command, struct json_writer *w, const struct queue *q)
+{
+    uint64_t until_ms = broker_held_until_ms(command_broker(command), q);
+    if (until_ms == 0)
+        return;
+    json_put_u64(w, "held_until_ms", until_ms);
+    bytes_printf(&command->text,
+                 "\nnote: a snooze holds the queue until %s: to deliver now, run 'queue resume %s'",
+                 command_time(until_ms).text, q->name);
+}
+
 /* A message that is ready or in flight is not an error, because its delay can end at any moment. */
 static void
 promote_one(struct command *command, const struct queue *q)
@@ -363,9 +375,10 @@ promote_one(struct command *command, const struct queue *q)
     json_put_string(&w, "queue", q->name);
     json_put_string(&w, "id", command->args[0]);
     json_put_u64(&w, "promoted", is_promoted);
-    json_object_end(&w);
     bytes_printf(&command->text, "message %s of queue %s %s", command->args[0], q->name,
                  is_promoted ? "promoted" : "is already ready or in flight");
+    command_put_hold(command, &w, q);
+    json_object_end(&w);
     command_reply(command);
 }
 

@@ -1,4 +1,4 @@
-/* Describes the outcomes of finished messages. Only for use in src/admin/commands. */
+/* Describes the outcomes of finished messages, and holds. Only for use in src/admin/commands. */
 #ifndef HF_ADMIN_COMMANDS_MSG_H
 #define HF_ADMIN_COMMANDS_MSG_H
 
@@ -16,6 +16,9 @@ void command_put_outcome_line(struct command *command,
                               struct json_writer *w,
                               const char *queue,
                               const struct message_outcome *o);
+
+/* Adds to the reply of a promotion that a snooze holds q, if that is the case. */
+void command_put_hold(struct command *command, struct json_writer *w, const struct queue *q);
 
 /* How far back the outcomes of some queues reach. It must be zeroed at first. */
 struct horizon {
