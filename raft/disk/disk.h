@@ -179,6 +179,12 @@ const struct disk_losses *disk_losses(const struct disk *d);
 /* Updates the result of disk_losses(), if an operator has deleted the newest evidence. */
 void disk_refresh_losses(struct disk *d);
 
+/* Durably records that the node's history was replaced (raft/disk/split.c). `reason` is one line.
+ * Returns false if the file cannot be written. */
+bool disk_record_split(struct disk *d, const char *reason);
+/* Returns ST_OK if such a file exists, ST_NOTFOUND if not, and ST_IO if the listing fails. */
+enum status disk_find_split(const struct disk *d);
+
 /* Passes the results of finished disk operations from the disk threads to the
  * replicated log `r`. Call it on the core thread, outside any rlog function. */
 void disk_deliver(struct disk *d, struct rlog *r, uint64_t now_ms);

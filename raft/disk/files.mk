@@ -17,6 +17,7 @@ raft_disk_libraft_disk_a_SOURCES = \
 	raft/disk/scan.c \
 	raft/disk/snapshot_read.c raft/disk/snapshot_read.h \
 	raft/disk/snapshot_write.c \
+	raft/disk/split.c \
 	raft/disk/sync.c \
 	raft/disk/thread.c \
 	raft/disk/writer.c

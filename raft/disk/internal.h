@@ -206,6 +206,7 @@ struct disk {
     int snap_fd;
     int lock_fd;
     int meta_fd[2];
+    bool is_read_only; /* True for an offline reader, whose file system may be read-only. */
     struct disk_meta meta;
     struct disk_boot boot;
     struct disk_members members;

@@ -43,7 +43,8 @@ disk_lock(struct disk *d, struct disk_error *e)
 static enum status
 read_copy_of_meta(struct disk *d, int i, uint8_t bytes[META_BYTES], struct disk_meta *m)
 {
-    d->meta_fd[i] = openat(d->dir_fd, meta_name[i], O_RDWR | O_CLOEXEC);
+    d->meta_fd[i] =
+        openat(d->dir_fd, meta_name[i], (d->is_read_only ? O_RDONLY : O_RDWR) | O_CLOEXEC);
     if (d->meta_fd[i] < 0)
         return errno == ENOENT ? ST_NOTFOUND : ST_IO;
     int rv = disk_read_at(d->meta_fd[i], bytes, META_BYTES, 0);

@@ -335,6 +335,7 @@ disk_open_read_only(struct disk *d,
                     struct disk_error *ret_meta_error,
                     struct disk_error *e)
 {
+    d->is_read_only = true;
     enum status st = disk_open_directory(d, e);
     if (st == ST_OK)
         st = lock_shared(d, e);

@@ -77,6 +77,7 @@ struct exporter {
     struct bytes scratch;    /* The message that was last read or encoded. */
     uint64_t scratch_offset; /* The file offset of that message, or 0. */
     int code;                /* The exit code of the first error. */
+    uint64_t *counter; /* If this is not NULL, messages are counted here instead of written. */
 };
 
 /* The position of a message in the delivery order of one priority. */
@@ -175,6 +176,24 @@ is_copy(const struct exporter *e)
 
 /* --- Messages --- */
 
+static bool
+is_selected(const struct exporter *e, const struct message_fields *fields)
+{
+    return fields->received_ms >= e->options->since_ms;
+}
+
+/* Writes or counts the frame of a message, unless the message is too old. */
+static void
+put_message(struct exporter *e,
+            const struct import_frame *frame,
+            const struct message_fields *fields)
+{
+    if (is_selected(e, fields) && e->counter != NULL)
+        ++*e->counter;
+    else if (is_selected(e, fields))
+        put_frame(e, frame);
+}
+
 static struct merge_key
 key_of(const struct queue *q, const struct message *m)
 {
@@ -228,7 +247,7 @@ put_stored(struct exporter *e,
     frame.message.queue = index;
     frame.message.segment = segment;
     frame.message.stored.encoded = encoded;
-    put_frame(e, &frame);
+    put_message(e, &frame, &m->fields);
 }
 
 /* Writes a resident (not paged-out) message. An in-flight message is written as a waiting
@@ -404,28 +423,67 @@ put_position(struct exporter *e, uint64_t sequence, uint64_t last_ms, uint64_t s
                                   .position = {sequence, last_ms, min_u64(since_ms, last_ms + 1)}});
 }
 
-/* Writes the topic's archive. An IMPORT_POSITION frame precedes each segment and gives the
- * segment's first sequence number, because the numbers can have gaps between segments. */
-static void
-put_archive(struct exporter *e)
+static bool
+read_archived(struct exporter *e, uint64_t offset, struct record_publish *ret_publish)
+{
+    if (e->code != EXIT_DONE || !read_message(e, STORE_ARCHIVE, offset))
+        return false;
+    struct slice bytes = slice_of(e->scratch.data, e->scratch.size);
+    return topic_read_message(&bytes, ret_publish) == ST_OK || fail_read(e, offset);
+}
+
+/* Returns how many messages at the start of a segment are too old, and advances *offset past them.
+ * Sets *first_ms to the time of the next message. */
+static uint32_t
+skip_old(struct exporter *e, const struct archive_segment *g, uint64_t *offset, uint64_t *first_ms)
+{
+    struct record_publish publish;
+    uint32_t count = 0;
+    *first_ms = g->first_ms;
+    if (g->last_ms < e->options->since_ms)
+        return g->count;
+    while (*first_ms < e->options->since_ms && count < g->count &&
+           read_archived(e, *offset, &publish)) {
+        *first_ms = publish.fields.received_ms;
+        if (!is_selected(e, &publish.fields)) {
+            *offset += e->scratch.size;
+            count++;
+        }
+    }
+    return count;
+}
+
+/* Writes the topic's archive unless is_dry is true, and returns the number of its messages. An
+ * IMPORT_POSITION frame precedes each segment and gives the segment's first sequence number, because
+ * the numbers can have gaps between segments. */
+static uint64_t
+put_archive(struct exporter *e, bool is_dry)
 {
     const struct queue *q = e->queues[0];
     const struct topic *t = q->topic;
     uint32_t first = backup_first_archive_segment(e->loaded, q);
-    uint64_t since_ms =
-        first == 0 ? t->since_ms : max_u64(t->since_ms, t->segments[first - 1].last_ms + 1);
+    uint64_t since_ms = max_u64(max_u64(t->since_ms, e->options->since_ms),
+                                first == 0 ? 0 : t->segments[first - 1].last_ms + 1);
+    uint64_t count = 0;
     for (uint32_t i = first; i < t->count && e->code == EXIT_DONE; i++) {
         const struct archive_segment *segment = &t->segments[i];
         uint64_t offset = archive_offset(e, q, segment);
-        put_position(e, segment->start.sequence, segment->first_ms, since_ms);
-        for (uint32_t n = 0; n < segment->count && read_message(e, STORE_ARCHIVE, offset); n++) {
+        uint64_t first_ms = 0;
+        uint32_t n = skip_old(e, segment, &offset, &first_ms);
+        count += segment->count - n;
+        if (is_dry || n == segment->count)
+            continue;
+        put_position(e, segment->start.sequence + n, first_ms, since_ms);
+        for (; n < segment->count && read_message(e, STORE_ARCHIVE, offset); n++) {
             struct import_frame frame = {.type = IMPORT_ARCHIVED};
             frame.archived.encoded = slice_of(e->scratch.data, e->scratch.size);
             put_frame(e, &frame);
             offset += e->scratch.size;
         }
     }
-    put_position(e, t->end.sequence, backup_restored_last_ms(q), since_ms);
+    if (!is_dry)
+        put_position(e, t->end.sequence, backup_restored_last_ms(q), since_ms);
+    return count;
 }
 
 /* --- Everything else --- */
@@ -497,15 +555,6 @@ frame_of(const struct exporter *e,
     return frame;
 }
 
-static bool
-read_archived(struct exporter *e, uint64_t offset, struct record_publish *ret_publish)
-{
-    if (e->code != EXIT_DONE || !read_message(e, STORE_ARCHIVE, offset))
-        return false;
-    struct slice bytes = slice_of(e->scratch.data, e->scratch.size);
-    return topic_read_message(&bytes, ret_publish) == ST_OK || fail_read(e, offset);
-}
-
 /* Writes an IMPORT_UNREAD frame. A copy has no subscription, so it gets an ordinary message. */
 static void
 put_unread_frame(struct exporter *e, struct import_frame *frame, struct slice encoded)
@@ -547,7 +596,8 @@ put_unread(struct exporter *e,
             offset += e->scratch.size;
             if (at < frame.sequence)
                 continue;
-            bool is_wanted = (replay == NULL || publish.fields.received_ms < replay->before_ms) &&
+            bool is_wanted = is_selected(e, &publish.fields) &&
+                             (replay == NULL || publish.fields.received_ms < replay->before_ms) &&
                              subscription_wants(sub, replay, &publish, &steps);
             if (is_wanted && !is_dry) {
                 frame.unread =
@@ -685,7 +735,7 @@ deactivate(const struct queue *q, struct import_queue *out, struct bytes *map)
 }
 
 static void
-describe(const struct exporter *e, uint8_t index, struct import_queue *out)
+describe(struct exporter *e, uint8_t index, struct import_queue *out)
 {
     const struct queue *q = e->queues[index];
     out->create.name = slice_from_text(e->names[index]);
@@ -701,11 +751,15 @@ describe(const struct exporter *e, uint8_t index, struct import_queue *out)
     out->metadata = metadata_slice(q->metadata);
     out->is_paused = q->is_paused;
     memcpy(out->removed, q->ledger.removed, sizeof out->removed);
-    out->messages = q->counts.messages;
-    if (q->topic == NULL)
+    if (q->topic != NULL)
+        out->messages = put_archive(e, true);
+    if (e->options->since_ms == 0) {
+        out->messages += q->counts.messages;
         return;
-    for (uint32_t i = backup_first_archive_segment(e->loaded, q); i < q->topic->count; i++)
-        out->messages += q->topic->segments[i].count;
+    }
+    e->counter = &out->messages;
+    put_messages(e, index);
+    e->counter = NULL;
 }
 
 /* Writes the header frame. The target cluster resumes an interrupted import only if
@@ -724,6 +778,8 @@ put_header(struct exporter *e)
     bytes_put_u64(&source, put_outcomes(e, true));
     bytes_put_u64(&source, l->file_bytes);
     queue_number_put(&source, e->queues[0]->number);
+    if (e->options->since_ms != 0)
+        bytes_put_u64(&source, e->options->since_ms);
     bytes_put_text(&source, version_text());
     header.source = slice_of(source.data, source.size);
     struct bytes maps[2] = {{0}};
@@ -795,7 +851,7 @@ put_stream(struct exporter *e)
     put_header(e);
     (void)put_outcomes(e, false);
     if (e->queues[0]->topic != NULL)
-        put_archive(e);
+        (void)put_archive(e, false);
     for (uint8_t i = 0; i < 2 && e->queues[i] != NULL; i++) {
         put_messages(e, i);
         put_producers(e, i);

@@ -127,9 +127,8 @@ check_state(const struct backup_options *o, const struct loaded_backup *l)
                              backup_name(o), wrong);
 }
 
-/* A backup omits the files of the trash, so its bins keep only their resident messages. */
-static void
-drop_trash_segments(struct state *s)
+void
+backup_drop_trash_segments(struct state *s)
 {
     uint8_t id[sizeof(uint64_t)];
     BIN_FOREACH (bin, s)
@@ -166,7 +165,7 @@ backup_load(const struct backup_options *o, struct loaded_backup *ret_loaded)
     if (code == EXIT_DONE)
         code = check_state(o, &l);
     if (code == EXIT_DONE) {
-        drop_trash_segments(l.state);
+        backup_drop_trash_segments(l.state);
         code = backup_read_segments(o, &l);
     }
     /* If o->to is set, the caller copies some queues to a new backup file. The original

@@ -14,6 +14,8 @@
 
 #include <stdio.h>
 
+struct data_files;
+
 struct loaded_backup {
     struct backup_info info;
     struct backup_counts counts;
@@ -22,6 +24,8 @@ struct loaded_backup {
     /* The file stays open because a restore drops root privileges before it copies the
      * segments. */
     FILE *file;
+    /* The source of the segments if the state comes from a data directory. `file` is then NULL. */
+    const struct data_files *files;
     bool has_section[STORE_KINDS];
     /* The names and file offsets of each store's usable segments (segments.c). */
     struct bytes segment_offsets[STORE_KINDS];
@@ -52,6 +56,14 @@ int backup_fail(const struct backup_options *o, int code, const char *format, ..
  * the caller must release ret_loaded with backup_unload(). Returns EXIT_NOT_FOUND if
  * the file does not exist, and EXIT_FAILED for any other error. */
 int backup_load(const struct backup_options *o, struct loaded_backup *ret_loaded);
+
+/* Removes the segments of the trash from the state, because a backup omits their files. The bins
+ * keep their resident messages. */
+void backup_drop_trash_segments(struct state *s);
+
+/* Writes the state of l and its segments to the new file o->to. Returns EXIT_EXISTS if that exists,
+ * and leaves no file after any other error. */
+int backup_write(const struct backup_options *o, struct loaded_backup *l);
 
 /* Frees the state of a loaded backup and closes its file. */
 void backup_unload(struct loaded_backup *l);

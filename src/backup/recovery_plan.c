@@ -2,33 +2,21 @@
 #include "backup/recovery_plan.h"
 
 #include "base/text/calendar.h"
-
-#include <dirent.h>
-#include <stdlib.h>
-#include <string.h>
-
-#define COMPLETE_PREFIX "complete-"
-
-static int
-is_complete_copy(const struct dirent *entry)
-{
-    return strncmp(entry->d_name, COMPLETE_PREFIX, strlen(COMPLETE_PREFIX)) == 0;
-}
+#include "store/disk/complete_dir.h"
 
 /* Names the newest complete copy that a standby has kept in `dir`, if there is one. */
 static void
 put_complete_copy(const char *dir, struct bytes *out)
 {
-    struct dirent **entries = nullptr;
-    int count = scandir(dir, &entries, is_complete_copy, alphasort);
-    if (count > 0)
-        bytes_printf(out,
-                     "Its last complete copy stays in %s/%s, from which 'holdfastctl data backup' "
-                     "rescues the older messages.\n",
-                     dir, entries[count - 1]->d_name);
-    for (int i = 0; i < count; i++)
-        free(entries[i]);
-    free(entries);
+    char name[COMPLETE_DIR_NAME_BYTES];
+    uint64_t as_of_ms = complete_dir_find(dir);
+    if (as_of_ms == 0)
+        return;
+    complete_dir_name(as_of_ms, name);
+    bytes_printf(out,
+                 "Its last complete copy stays in %s/%s, from which 'holdfastctl data backup' "
+                 "rescues the older messages.\n",
+                 dir, name);
 }
 
 void

@@ -1,6 +1,7 @@
 /* Verifies the segments in a backup (segment_format.h) against the manifests in its state,
  * and copies them into a new data directory or another backup. Only one segment is in memory
  * at a time. */
+#include "backup/data_files.h"
 #include "backup/load.h"
 #include "backup/segment_format.h"
 #include "base/crc32c.h"
@@ -233,6 +234,34 @@ backup_check_seekable(const struct backup_options *o, const struct loaded_backup
     return EXIT_DONE;
 }
 
+/* Overwrites the messages that have left a backlog segment, which an erasure must not outlast. */
+static bool
+blank_departed(const struct state *state, struct segment_name name, struct bytes *contents)
+{
+    const struct backlog_segment *g = backlog_find_file(state, name.queue, name.id);
+    const struct departed_messages departed = {.front = g->front.number,
+                                               .gone = slice_of(g->gone, g->gone_bytes)};
+    return g->left.messages == g->count ||
+           stored_messages_blank(contents->data, contents->size, name.id, departed) ==
+               contents->size;
+}
+
+/* Replaces the contents of `out` with a verified segment. Returns false on failure. */
+static bool
+read_segment(const struct loaded_backup *l,
+             enum store_kind kind,
+             const struct listed_segment *s,
+             struct bytes *out)
+{
+    if (l->files != NULL)
+        return data_files_read(l->files, kind, s, out) &&
+               (kind != STORE_BACKLOG || blank_departed(l->state, s->name, out));
+    bytes_clear(out);
+    uint8_t *data = bytes_extend(out, s->size_bytes);
+    return fseeko(l->file, (off_t)backup_segment_offset(l, kind, s->name), SEEK_SET) == 0 &&
+           fread(data, s->size_bytes, 1, l->file) == 1 && crc32c(0, data, s->size_bytes) == s->crc;
+}
+
 int
 backup_each_segment(const struct backup_options *o,
                     const struct loaded_backup *l,
@@ -249,11 +278,15 @@ backup_each_segment(const struct backup_options *o,
         (void)archive_listing_make(l->state, NULL, 0, &listing);
     for (size_t i = 0; i < listing.segment_count && code == 0; i++) {
         const struct listed_segment *s = &listing.segments[i];
-        bytes_clear(&buffer);
-        uint8_t *data = bytes_extend(&buffer, s->size_bytes);
-        if (fseeko(l->file, (off_t)backup_segment_offset(l, kind, s->name), SEEK_SET) == 0 &&
-            fread(data, s->size_bytes, 1, l->file) == 1 && crc32c(0, data, s->size_bytes) == s->crc)
-            code = put(ctx, s, slice_of(data, s->size_bytes));
+        char file[SEGMENT_FILE_BYTES];
+        segment_name_format(s->name, file);
+        if (read_segment(l, kind, s, &buffer))
+            code = put(ctx, s, slice_of(buffer.data, buffer.size));
+        else if (l->files != NULL)
+            code = backup_fail(o, EXIT_FAILED,
+                               "%s/%s/%s is corrupt: use another node's disk, or back up the rest "
+                               "with --force",
+                               backup_name(o), store_kind_name(kind), file);
         else
             code = backup_fail(o, EXIT_FAILED, "%s: cannot reread the segments to copy them",
                                backup_name(o));

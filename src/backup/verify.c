@@ -147,6 +147,25 @@ write_extract(struct extractor *c, const struct loaded_backup *l)
     return code;
 }
 
+int
+backup_write(const struct backup_options *o, struct loaded_backup *l)
+{
+    struct extractor c = {.options = o, .archive_segments = backup_trim_archives(l)};
+    l->info.snapshot_bytes = 0;
+    l->info.snapshot_crc = 0;
+    (void)backup_each_chunk(l->state, measure, &l->info);
+    c.fd = open(o->to, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (c.fd < 0)
+        return backup_fail(o, errno == EEXIST ? EXIT_EXISTS : EXIT_FAILED, "%s: %s", o->to,
+                           strerror(errno));
+    int code = write_extract(&c, l);
+    (void)close(c.fd);
+    if (code != EXIT_DONE)
+        (void)unlink(o->to);
+    bytes_fini(&c.out);
+    return code;
+}
+
 /* Removes the secret of every access key. The ids and permissions remain, so rotating a
  * key makes it usable again. The digests of revoked secrets would let a reader test guesses. They
  * go last, because removing a secret adds one. */
@@ -180,26 +199,10 @@ backup_extract(const struct backup_options *options)
     code = backup_keep_queue(options, &l);
     if (code == EXIT_DONE)
         code = backup_check_segments(options, &l);
-    if (code == EXIT_DONE) {
-        struct extractor c = {.options = options};
-        if (options->has_no_secrets)
-            drop_secrets(l.state);
-        c.archive_segments = backup_trim_archives(&l);
-        l.info.snapshot_bytes = 0;
-        l.info.snapshot_crc = 0;
-        (void)backup_each_chunk(l.state, measure, &l.info);
-        c.fd = open(options->to, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-        if (c.fd < 0)
-            code = backup_fail(options, errno == EEXIST ? EXIT_EXISTS : EXIT_FAILED, "%s: %s",
-                               options->to, strerror(errno));
-        else
-            code = write_extract(&c, &l);
-        if (c.fd >= 0)
-            (void)close(c.fd);
-        if (c.fd >= 0 && code != EXIT_DONE)
-            (void)unlink(options->to);
-        bytes_fini(&c.out);
-    }
+    if (code == EXIT_DONE && options->has_no_secrets)
+        drop_secrets(l.state);
+    if (code == EXIT_DONE)
+        code = backup_write(options, &l);
     backup_unload(&l);
     return code;
 }

@@ -16,6 +16,8 @@ struct backup_options {
     const char *to;    /* The output file of backup_extract(). */
     /* The queue's name in the output of backup_export(), or NULL to keep its name. */
     const char *new_name;
+    uint64_t
+        since_ms; /* backup_export() omits the messages that were published before this time. */
     /* If true, backup_extract() omits the secrets of access keys. */
     bool has_no_secrets;
     /* The configuration of the node for backup_restore(). */

@@ -159,9 +159,35 @@ watchdog_delay_ms(const struct node *n)
     return excess_u64(n->config->election_ms, WATCHDOG_ELECTION_MS);
 }
 
+/* The node does not exit, because each restart would accept clients for a moment. `peer` is 0 if the
+ * split is from an earlier run. */
+static void
+become_split(struct node *n, uint64_t peer, const char *detail)
+{
+    n->is_split = n->is_removed = true;
+    net_drain(n->net, 0);
+    n->has_split_file = peer == 0 || disk_record_split(n->disk, detail);
+    log_event(LOG_ERROR, "cluster.split", "peer=%llu detail=%s consequence=%s",
+              (unsigned long long)peer, log_quote(detail),
+              log_quote("this node accepts no clients; see TWO HISTORIES in holdfast-cluster(7)"));
+}
+
+/* Opens the node again when an operator has deleted split-DATE. */
+static void
+watch_split_file(struct node *n)
+{
+    if (!n->has_split_file || disk_find_split(n->disk) != ST_NOTFOUND)
+        return;
+    n->bootstrap.restart = NODE_RESTART_UNSPLIT;
+    uv_stop(&n->loop);
+}
+
 void
 node_watch_members(struct node *n, uint64_t now_ms)
 {
+    /* The first iteration precedes all clients and peers. */
+    if (n->members_at_ms == 0 && disk_find_split(n->disk) == ST_OK)
+        become_split(n, 0, "the data directory has a file split-DATE");
     follow_members(n);
     cluster_announce(n->cluster, node_features(n), n->watch.last_index);
     if (now_ms < n->members_at_ms)
@@ -175,6 +201,7 @@ node_watch_members(struct node *n, uint64_t now_ms)
         cluster_set_members(n->cluster, &members);
     }
     watch_removal(n);
+    watch_split_file(n);
     net_set_watchdog_delay(n->net, watchdog_delay_ms(n));
 }
 
@@ -207,17 +234,6 @@ is_split_from(const struct node *n, const struct cluster_refused *peer)
     return log.role == RLOG_LEADER && rlog_members_is_sole_voter(&members, n->config->node_id) &&
            peer->members_index > index &&
            (index == 1 || rlog_members_find(&members, peer->node) != NULL);
-}
-
-/* The node does not exit, because each restart would accept clients for a moment. */
-static void
-become_split(struct node *n, uint64_t peer, const char *detail)
-{
-    n->is_split = n->is_removed = true;
-    net_drain(n->net, 0);
-    log_event(LOG_ERROR, "cluster.split", "peer=%llu detail=%s consequence=%s",
-              (unsigned long long)peer, log_quote(detail),
-              log_quote("this node accepts no clients; see TWO HISTORIES in holdfast-cluster(7)"));
 }
 
 void

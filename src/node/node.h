@@ -18,6 +18,7 @@
 #include "node/keyring.h"
 #include "node/progress.h"
 #include "node/sd_notify.h"
+#include "queue/history_events.h"
 #include "raft/disk/disk.h"
 #include "replica/replica.h"
 
@@ -47,8 +48,10 @@ struct startup {
 /* The reason for which a node has stopped, and after which it starts again. */
 enum node_restart {
     NODE_RESTART_NONE,
-    NODE_RESTART_FOUND,  /* Writes the first entry of a new cluster. */
-    NODE_RESTART_REJOIN, /* Follows rule GATE_NEW in docs/internals/raft.md. */
+    NODE_RESTART_FOUND,   /* Writes the first entry of a new cluster. */
+    NODE_RESTART_REJOIN,  /* Follows rule GATE_NEW in docs/internals/raft.md. */
+    NODE_RESTART_RECOVER, /* Makes this standby the only member. */
+    NODE_RESTART_UNSPLIT, /* An operator has deleted split-DATE. */
 };
 
 /* The progress of a node that started without data (bootstrap.c). */
@@ -60,6 +63,8 @@ struct bootstrap {
     bool is_awaiting;        /* True while a member keeps this node from voting. */
     uint64_t await_until_ms; /* The time at which the node stops waiting for all members. */
     enum node_restart restart;
+    struct recovery_point recovery; /* These two fields are for NODE_RESTART_RECOVER. */
+    struct actor recovered_by;
     /* The applied index when the node first caught up with the leader's log, or 0 before
      * that. */
     uint64_t caught_up_index;
@@ -119,6 +124,7 @@ struct node {
     /* True if this node has served alone although its cluster has other voters, or if `cluster recover`
      * has replaced its cluster. It then counts as removed, and has links only to other split nodes. */
     bool is_split;
+    bool has_split_file; /* True if the split lasts until split-DATE is deleted. */
     /* The numbers of the queues that the network threads have yet to be told about. */
     struct bytes changed_queues;
     struct keyring keyring;     /* The access keys, shared with the network threads. */

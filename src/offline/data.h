@@ -17,6 +17,8 @@ struct data_options {
      * `index`, the node's data is quarantined so that it fetches all data from the
      * other nodes. */
     bool is_rejoin;
+    const char *backup_file; /* The new file that data_backup() writes. */
+    bool is_forced;          /* If true, data_backup() omits what it cannot read. */
 };
 
 /* Checks the data directory and prints the findings. Returns the exit code: 0 if it is
@@ -32,6 +34,9 @@ int data_repair(const struct data_options *options);
  * or not needed, 1 on failure, 2 if it was not confirmed, 4 or 5 as for data_check(),
  * and 7 if that entry cannot be skipped on this node. */
 int data_skip_record(const struct data_options *options);
+/* Writes a backup of the data directory, and changes nothing in it. Returns the exit code: 0 if it
+ * is done, 1 if the data is corrupt or incomplete, and 4 or 5 as for data_check(). */
+int data_backup(const struct data_options *options);
 
 /* Returns the options for opening the data directory o->dir. Stores the machine's boot
  * id in boot_id, a buffer of DISK_BOOT_ID_MAX + 1 bytes to which the options point. If

@@ -7,6 +7,7 @@ src_offline_liboffline_a_SOURCES = \
 	src/offline/data.c src/offline/data.h \
 	src/offline/data_archive.c src/offline/data_archive.h \
 	src/offline/data_backlog.c src/offline/data_backlog.h \
+	src/offline/data_backup.c \
 	src/offline/data_skip.c \
 	src/offline/data_state.c src/offline/data_state.h \
 	src/offline/init.c src/offline/init.h \

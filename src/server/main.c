@@ -11,6 +11,7 @@
  *   --config FILE --recover            make this node the only member
  *   --config FILE --skip-record INDEX  skip a log record that fails
  *   --data-check DIR                   check the data directory of a stopped node
+ *   --data-backup DIR FILE             write a backup of that directory
  *   --data-repair DIR                  repair data that no other node can supply
  *   --backup-check FILE                verify a backup
  *   --backup-extract FILE TO               extract one queue or remove the secrets
@@ -64,11 +65,12 @@ static const char USAGE[] =
     "       holdfastd --config FILE --join [--invite FILE] [--json]\n"
     "       holdfastd --config FILE --recover [--yes] [--json]\n"
     "       holdfastd --data-check DIR [--json] [--config FILE]\n"
+    "       holdfastd --data-backup DIR FILE [--force]\n"
     "       holdfastd --data-repair DIR [--yes] [--json] [--config FILE]\n"
     "       holdfastd --config FILE --skip-record INDEX [--rejoin] [--yes] [--json]\n"
     "       holdfastd --backup-check FILE [--name NAME] [--json]\n"
     "       holdfastd --backup-extract FILE TO [--queue NAME] [--no-secrets]\n"
-    "       holdfastd --backup-export FILE [--queue NAME [--as NAME]]\n"
+    "       holdfastd --backup-export FILE [--queue NAME [--as NAME] [--since MS]]\n"
     "       holdfastd --restore FILE --config FILE [--queue NAME] [--json]\n"
     "       holdfastd --openapi\n"
     "       holdfastd --version\n";
@@ -101,6 +103,7 @@ static bool
 read_options(int argc, char **argv, struct arguments *a)
 {
     const char *index = NULL;
+    const char *since = NULL;
     const struct {
         const char *name;
         const char **value; /* NULL if the option has no value. */
@@ -119,6 +122,8 @@ read_options(int argc, char **argv, struct arguments *a)
         {"recover", .is_given = &a->is_recovery},
         {"data-check", .value = &a->data.dir},
         {"data-repair", .value = &a->data.dir, .is_given = &a->is_repair},
+        {"data-backup", .value = &a->data.dir, .second_value = &a->data.backup_file},
+        {"force", .is_given = &a->data.is_forced},
         {"skip-record", .value = &index},
         {"rejoin", .is_given = &a->data.is_rejoin},
         {"json", .is_given = &a->data.is_json},
@@ -129,6 +134,7 @@ read_options(int argc, char **argv, struct arguments *a)
         {"restore", .value = &a->backup.file, .is_given = &a->is_restore},
         {"queue", .value = &a->backup.queue},
         {"as", .value = &a->backup.new_name},
+        {"since", .value = &since},
         {"name", .value = &a->backup.name},
         {"no-secrets", .is_given = &a->backup.has_no_secrets},
     };
@@ -153,6 +159,8 @@ read_options(int argc, char **argv, struct arguments *a)
         if (rows[i].second_value != NULL && (*rows[i].second_value = argv[optind++]) == NULL)
             return false;
     }
+    if (since != NULL && (!a->is_export || !quantity_parse_integer(since, &a->backup.since_ms)))
+        return false;
     return index == NULL || (quantity_parse_integer(index, &a->data.index) && a->data.index > 0);
 }
 
@@ -200,6 +208,8 @@ parse_arguments(int argc, char **argv, struct arguments *ret_arguments)
         return has_valid_backup_arguments(ret_arguments);
     if ((ret_arguments->user != NULL && !ret_arguments->is_check) ||
         (ret_arguments->is_here && !ret_arguments->is_value_check))
+        return false;
+    if (ret_arguments->data.is_forced && ret_arguments->data.backup_file == NULL)
         return false;
     if (ret_arguments->data.index != 0)
         return ret_arguments->config != NULL && ret_arguments->data.dir == NULL;
@@ -268,7 +278,7 @@ found_cluster(const struct config *c)
 }
 
 /* Opens, runs and closes the node. Returns the exit code, or -1 if the node must start
- * again because it has quarantined its data, created a new cluster or must rejoin one. dev is NULL
+ * again because it has quarantined its data or has a reason in enum node_restart. dev is NULL
  * without --dev. */
 static int
 run_once(struct config *c, struct dev *dev, bool has_log_file)
@@ -288,10 +298,12 @@ run_once(struct config *c, struct dev *dev, bool has_log_file)
         if (dev != NULL)
             dev_detach(dev);
         assert_hook_set(NULL, NULL);
-        enum node_restart restart = n->bootstrap.restart;
+        const struct bootstrap next = n->bootstrap;
         node_close(n);
-        if (restart != NODE_RESTART_NONE)
-            return restart == NODE_RESTART_REJOIN || found_cluster(c) ? -1 : 1;
+        if (next.restart == NODE_RESTART_RECOVER)
+            recover_standby(c, &next.recovery, &next.recovered_by);
+        if (next.restart != NODE_RESTART_NONE)
+            return next.restart != NODE_RESTART_FOUND || found_cluster(c) ? -1 : 1;
     }
     if (failure.status != ST_OK && rejoin_try(c, &failure) == ST_OK)
         return -1;
@@ -465,6 +477,8 @@ main(int argc, char **argv)
         code = run_backup(&arguments, c);
     else if (arguments.data.index != 0)
         code = data_skip_record(&arguments.data);
+    else if (arguments.data.backup_file != NULL)
+        code = data_backup(&arguments.data);
     else if (arguments.data.dir != NULL)
         code = arguments.is_repair ? data_repair(&arguments.data) : data_check(&arguments.data);
     else if (arguments.is_init)

@@ -10,6 +10,9 @@
  *    the archive segments that its subscriptions have yet to read (all with --with-archive).
  * 5. The node streams the snapshot in the format of backup/format.h, and then the segments.
  *
+ * A standby skips steps 1 and 2 for a user of its control socket, so that a rehearsal needs nothing
+ * from the first site.
+ *
  * The open snapshot file stays readable even if it is deleted. Before step 1, the node
  * pins the segment files, which postpones their deletion (replica/backlog_pins.h). The
  * snapshot's state is newer than the pin, so every segment that the snapshot lists
@@ -34,6 +37,7 @@
 #include "broker/core/backup_status.h"
 #include "broker/core/internal.h"
 #include "diagnostics/report.h"
+#include "node/members.h"
 #include "queue/snapshot/snapshot_scan.h"
 #include "queue/topic/topic.h"
 #include "raft/disk/snapshot_read.h"
@@ -86,6 +90,7 @@ struct backup {
     struct command *command;
     struct backup_source *source; /* NULL once the stream owns it. */
     enum backup_stage stage;
+    bool is_local;        /* True if a standby backs up its own state without the leader. */
     uint64_t index;       /* The backup must include this log entry. */
     uint64_t time_ms;     /* The time of the request. */
     uint64_t deadline_ms; /* The deadline of the current stage. */
@@ -259,6 +264,8 @@ begin_stream(struct backup *b)
     json_put_u64(&w, "index", meta->index);
     json_put_u64(&w, "term", meta->term);
     json_put_u64(&w, "time_ms", b->time_ms);
+    if (b->is_local)
+        json_put_bool(&w, "standby", true);
     json_object_end(&w);
     command_done(end(b));
 }
@@ -548,6 +555,22 @@ announce(struct backup *b)
     command_request_leader(b->command, argv, position_reply_cb, b);
 }
 
+/* A standby may be far behind, so its backup has the time of its state. */
+static void
+begin_local(struct backup *b)
+{
+    const struct state *s = replica_state(b->node->replica);
+    if (s->epoch_leader == 0) {
+        command_fail(end(b), EXIT_NO_LEADER, "this standby has not received its data yet");
+        return;
+    }
+    b->is_local = true;
+    b->index = s->applied;
+    b->time_ms = s->timestamp_ms;
+    b->stage = BACKUP_APPLYING;
+    b->deadline_ms = node_now_ms() + APPLY_MS;
+}
+
 void
 handle_backup_stream(struct command *command)
 {
@@ -571,7 +594,11 @@ handle_backup_stream(struct command *command)
     backlog_pin_all(n->replica, &b->source->pins[STORE_BACKLOG]);
     archive_pin_all(n->replica, &b->source->pins[STORE_ARCHIVE]);
     n->backup = b;
-    announce(b);
+    /* Only the leader knows whether an access key is still valid. */
+    if (command->login == NULL && strcmp(node_membership(n), "standby") == 0)
+        begin_local(b);
+    else
+        announce(b);
 }
 
 /* --- The audit event --- */

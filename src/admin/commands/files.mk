@@ -58,6 +58,7 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/subscription.c \
 	src/admin/commands/subscription.h \
 	src/admin/commands/tags.c src/admin/commands/tags.h \
+	src/admin/commands/takeover.c \
 	src/admin/commands/task.c src/admin/commands/task.h \
 	src/admin/commands/trash/outlook.c src/admin/commands/trash/outlook.h \
 	src/admin/commands/trash/selection.c src/admin/commands/trash/selection.h \

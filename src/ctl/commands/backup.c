@@ -1,12 +1,15 @@
 /* Implements backup. The node streams a backup, which is written to FILE.partial, fsynced, verified
  * and only then renamed to FILE. All work that depends on the file format is delegated to holdfastd.
  *
+ * `data backup` gets the partial file from holdfastd instead of a node.
+ *
  * `backup -` copies the stream to standard output without verifying it. If the backup must be
  * filtered first, the command creates it in a temporary directory and then copies it. */
 #include "base/file.h"
 #include "base/limits.h"
 #include "base/minmax.h"
 #include "base/now.h"
+#include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
 #include "ctl/cli/progress.h"
 #include "ctl/commands/commands.h"
@@ -41,6 +44,8 @@
 struct download {
     const struct options *o;
     const char *file;
+    const char *dir; /* The data directory to back up, or NULL for a running node. */
+    bool is_from_standby;
     char partial[PATH_MAX];
     /* The temporary file for a backup that is reduced to one queue or has its secrets
      * removed. */
@@ -244,16 +249,31 @@ download(struct download *d)
         return control_print(d->o, &d->reply);
     if (!d->reply.has_stream)
         return ctl_fail(d->o, CTL_FAILED, "cannot parse the node's reply");
+    d->is_from_standby =
+        reply_parse(slice_of(d->reply.json.data, d->reply.json.size), &d->reply.fields) &&
+        reply_bool(&d->reply.fields, "standby");
     code = receive(d);
     return code == CTL_DONE ? receive_end(d) : code;
 }
 
 /* --- verifying and renaming --- */
 
+/* Runs holdfastd, which writes d->filtered, and makes that the partial file. */
+static enum ctl_exit
+replace_partial(struct download *d, const char *const *arguments)
+{
+    struct bytes out = {0};
+    (void)unlink(d->filtered);
+    enum ctl_exit code = daemon_run(d->o, arguments, &out);
+    bytes_fini(&out);
+    if (code == CTL_DONE && rename(d->filtered, d->partial) != 0)
+        code = ctl_fail_file(d->o, d->filtered);
+    return code;
+}
+
 static enum ctl_exit
 filter_backup(struct download *d)
 {
-    struct bytes out = {0};
     const char *arguments[8] = {"holdfastd", "--backup-extract", d->partial, d->filtered};
     int count = 4;
     if (d->o->has_no_secrets)
@@ -262,11 +282,7 @@ filter_backup(struct download *d)
         arguments[count++] = "--queue";
         arguments[count++] = d->o->queue;
     }
-    (void)unlink(d->filtered);
-    enum ctl_exit code = daemon_run(d->o, arguments, &out);
-    bytes_fini(&out);
-    if (code == CTL_DONE && rename(d->filtered, d->partial) != 0)
-        code = ctl_fail_file(d->o, d->filtered);
+    enum ctl_exit code = replace_partial(d, arguments);
     if (code == CTL_NOT_FOUND)
         return ctl_fail(d->o, code, "there is no queue '%s'", d->o->queue);
     return code;
@@ -344,35 +360,51 @@ download_fini(struct download *d)
     control_reply_fini(&d->reply);
 }
 
+/* Creates d->file, and releases the resources of d. */
 static enum ctl_exit
-backup_to_file(const struct options *o, const char *file, bool is_quiet)
+backup_to_file(struct download *d)
 {
-    struct download d = {.o = o, .file = file, .fd = -1, .is_quiet = is_quiet};
-    if (snprintf(d.partial, sizeof d.partial, "%s.partial", d.file) >= (int)sizeof d.partial ||
-        snprintf(d.filtered, sizeof d.filtered, "%s.part", d.file) >= (int)sizeof d.filtered)
+    const struct options *o = d->o;
+    d->fd = -1;
+    if (snprintf(d->partial, sizeof d->partial, "%s.partial", d->file) >= (int)sizeof d->partial ||
+        snprintf(d->filtered, sizeof d->filtered, "%s.part", d->file) >= (int)sizeof d->filtered)
         return ctl_fail(o, CTL_USAGE, "the file name is too long");
-    if (!o->is_sure && access(d.file, F_OK) == 0)
-        return ctl_fail(o, CTL_EXISTS, "%s exists: --yes replaces it", d.file);
-    enum ctl_exit code = open_partial(&d);
+    if (!o->is_sure && access(d->file, F_OK) == 0)
+        return ctl_fail(o, CTL_EXISTS, "%s exists: --yes replaces it", d->file);
+    enum ctl_exit code = open_partial(d);
     bool is_ours = code == CTL_DONE;
+    if (code == CTL_DONE && d->dir != NULL)
+        code = replace_partial(d, WORDS("holdfastd", "--data-backup", d->dir, d->filtered,
+                                        o->is_forced ? "--force" : NULL));
+    else if (code == CTL_DONE)
+        code = download_state(d);
     if (code == CTL_DONE)
-        code = download_state(&d);
-    if (code == CTL_DONE)
-        code = finish(&d);
+        code = finish(d);
     if (is_ours && code != CTL_DONE) {
-        (void)unlink(d.partial);
-        (void)unlink(d.filtered);
+        (void)unlink(d->partial);
+        (void)unlink(d->filtered);
     }
-    if (d.fd >= 0)
-        (void)close(d.fd);
-    download_fini(&d);
+    if (d->fd >= 0)
+        (void)close(d->fd);
+    download_fini(d);
     return code;
 }
 
 enum ctl_exit
 backup_save(const struct options *o, const char *file)
 {
-    return backup_to_file(o, file, true);
+    return backup_to_file(&(struct download){.o = o, .file = file, .is_quiet = true});
+}
+
+enum ctl_exit
+ctl_data_backup(const struct options *o, char **argv)
+{
+    if (strcmp(argv[1], "-") == 0)
+        return ctl_fail(o, CTL_USAGE, "'data backup' cannot write to standard output: name a file");
+    enum ctl_exit code = ctl_check_file(o, argv[0]);
+    return code == CTL_DONE
+               ? backup_to_file(&(struct download){.o = o, .file = argv[1], .dir = argv[0]})
+               : code;
 }
 
 /* --- standard output --- */
@@ -389,7 +421,7 @@ copy_filtered(struct download *d)
     if (mkdtemp(dir) == NULL)
         return ctl_fail_file(d->o, dir);
     (void)snprintf(file, sizeof file, "%s/backup", dir);
-    enum ctl_exit code = backup_to_file(d->o, file, true);
+    enum ctl_exit code = backup_save(d->o, file);
     int fd = code == CTL_DONE ? open(file, O_RDONLY | O_CLOEXEC) : -1;
     if (code == CTL_DONE && fd < 0)
         code = ctl_fail_file(d->o, file);
@@ -466,8 +498,9 @@ ctl_backup(const struct options *o, char **argv)
     if (strcmp(argv[0], "-") == 0)
         return backup_to_stdout(o);
     uint64_t begun_ms = now_monotonic_ms();
-    enum ctl_exit code = backup_to_file(o, argv[0], false);
-    if (code == CTL_DONE && o->queue == NULL && !o->has_no_secrets)
+    struct download d = {.o = o, .file = argv[0]};
+    enum ctl_exit code = backup_to_file(&d);
+    if (code == CTL_DONE && o->queue == NULL && !o->has_no_secrets && !d.is_from_standby)
         record_backup(o, begun_ms);
     return code;
 }

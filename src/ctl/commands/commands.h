@@ -8,4 +8,7 @@
  * prints no result. On failure, prints an error and returns the exit code. */
 enum ctl_exit backup_save(const struct options *o, const char *file) MUST_USE;
 
+/* Runs `cluster recover` on a running standby, and prints the result. */
+enum ctl_exit ctl_recover_standby(const struct options *o) MUST_USE;
+
 #endif

@@ -89,9 +89,10 @@ enum ctl_exit
 ctl_cluster_recover(const struct options *o, char **argv)
 {
     (void)argv;
-    if (o->config == NULL)
-        return ctl_fail(o, CTL_USAGE, "usage: holdfastctl cluster recover --config FILE [--yes]");
-    return run_offline(o, "--recover", NULL);
+    if (o->config != NULL && o->socket != NULL)
+        return ctl_fail(o, CTL_USAGE,
+                        "use --config for a stopped node, or --socket for a running standby");
+    return o->config != NULL ? run_offline(o, "--recover", NULL) : ctl_recover_standby(o);
 }
 
 enum ctl_exit

@@ -9,6 +9,7 @@
 
 #include "base/limits.h"
 #include "base/now.h"
+#include "base/text/calendar.h"
 #include "base/text/plural.h"
 #include "base/text/text.h"
 #include "ctl/cli/answer.h"
@@ -20,6 +21,7 @@
 
 #include <poll.h>
 #include <string.h>
+#include <time.h>
 
 /* A chunk in base64 must fit in LIMIT_CONTROL_LINE_BYTES. */
 #define CHUNK_BYTES        (512u << 10)
@@ -250,9 +252,16 @@ import_send(const struct options *o,
             const char *move,
             struct import_result *ret_result)
 {
+    char since[24];
+    uint64_t since_ms = 0;
+    if (o->since != NULL &&
+        calendar_parse(o->since, 1000 * (uint64_t)time(NULL), &since_ms) != ST_OK)
+        return ctl_fail(o, CTL_USAGE, "--since takes a time like 2026-11-09T10:00:05.120Z");
+    (void)snprintf(since, sizeof since, "%llu", (unsigned long long)since_ms);
     const char *arguments[] = {"holdfastd", "--backup-export",
                                file,        "--queue",
-                               name,        new_name != NULL ? "--as" : NULL,
+                               name,        "--since",
+                               since,       new_name != NULL ? "--as" : NULL,
                                new_name,    NULL};
     struct sender s = {.o = o, .result = ret_result};
     *ret_result = (struct import_result){.is_finished = false};
