@@ -9,4 +9,5 @@ src_ctl_cli_libcli_a_SOURCES = \
 	src/ctl/cli/options.c src/ctl/cli/options.h \
 	src/ctl/cli/output.c src/ctl/cli/output.h \
 	src/ctl/cli/progress.c src/ctl/cli/progress.h \
+	src/ctl/cli/reader.c src/ctl/cli/reader.h \
 	src/ctl/cli/terminal.c src/ctl/cli/terminal.h
