@@ -261,6 +261,19 @@ read_actor(struct command *command, const struct json_object *o)
     explicit_bzero(&login, sizeof login);
 }
 
+/* Returns true if a client's request has a member that command_write() never writes. It could be an
+ * option such as dry-run that belongs into argv. */
+static bool
+has_unknown_member(const struct json_object *o)
+{
+    static const char *const names[] = {"argv", "key_argv", "key",    "user",
+                                        "wss",  "person",   "address"};
+    size_t known = 0;
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
+        known += json_find(o, names[i]) != NULL;
+    return known < o->count;
+}
+
 enum status
 command_read(struct command *command, struct slice line)
 {
@@ -272,7 +285,7 @@ command_read(struct command *command, struct slice line)
         if (is_passed_on)
             read_actor(command, &o);
         const struct json_member *m = json_find(&o, is_passed_on ? argv_name(command) : "argv");
-        if (m != NULL && m->type == JSON_ARRAY)
+        if (m != NULL && m->type == JSON_ARRAY && (is_passed_on || !has_unknown_member(&o)))
             st = read_argv(command, m->value);
     }
     json_object_fini(&o);

@@ -99,6 +99,20 @@ field_context(const struct json_member *m, uint16_t *code)
     return slice_of(NULL, 0);
 }
 
+const struct json_member *
+field_find_unknown(const struct request_parser *p, const char *const *names, bool is_publish)
+{
+    for (size_t i = 0; i < p->object.count; i++) {
+        const struct json_member *m = &p->object.members[i];
+        bool is_known = is_publish && publish_has_field(m->key);
+        for (const char *const *name = names; !is_known && *name != NULL; name++)
+            is_known = slice_equal_text(m->key, *name);
+        if (!is_known)
+            return m;
+    }
+    return NULL;
+}
+
 struct request *
 request_refused(uint64_t conn, struct slice context, uint16_t code, bool ends)
 {

@@ -57,6 +57,11 @@ bool field_id(struct request_parser *p, const struct json_member *m, struct uuid
  * FAILURE_CONTEXT to *code. */
 struct slice field_context(const struct json_member *m, uint16_t *code);
 
+/* Returns the first field of p->object that is not in `names`, or NULL. `names` ends with NULL. If
+ * is_publish is true, the fields of a publish are known too. */
+const struct json_member *
+field_find_unknown(const struct request_parser *p, const char *const *names, bool is_publish);
+
 /* Returns true if a publish can have a field with this name. */
 bool publish_has_field(struct slice name);
 /* Reads the publish fields in p->object and adds any failure to *code. out->body is

@@ -83,6 +83,21 @@ reason_put(const struct request *request, struct bytes *out)
                 "Invalid command. The field '%s' is unknown. The options of addmsg include "
                 "publisherkey, dedupid, jobid, delay, deliverat and ttl.",
                 request->admin->unknown_field);
+        else if (is_bulk(request))
+            bytes_printf(
+                out,
+                "Invalid command. The field '%s' is unknown, so nothing was changed. The "
+                "options are after, publisherkey, match, attribute, reason, older and dryrun.",
+                request->admin->unknown_field);
+        break;
+    case FAILURE_ACKS:
+        bytes_printf(out, "%s The only other fields are publish and context.",
+                     failure_text(FAILURE_ACKS));
+        break;
+    case FAILURE_PUBLISH_LIST:
+        bytes_printf(out,
+                     "%s Their other fields must be those of a publish, such as body and delay.",
+                     failure_text(FAILURE_PUBLISH_LIST));
         break;
     case FAILURE_NO_DATA:
         bytes_put_text(out, "Invalid date, don't have data before ");

@@ -6,7 +6,10 @@
  *
  * The request must acknowledge at least one message. A message can be acknowledged only
  * once, so a client that has lost the reply can repeat the request without publishing
- * twice. */
+ * twice.
+ *
+ * An unknown field fails the request. A misspelled "publish" would otherwise delete the messages
+ * without their results. */
 #include "base/json/json_walk.h"
 #include "protocol/websocket/fields.h"
 #include "rpc/transaction.h"
@@ -58,10 +61,12 @@ read_send(struct request_parser *p,
           struct slice text,
           struct transaction *t)
 {
+    static const char *const names[] = {"to", NULL};
     struct transaction_target target = {0};
     struct publish_fields publish;
     uint16_t code = 0;
-    if (json_parse(&p->object, text) != JSON_IS_OBJECT || !read_target(p, &target))
+    if (json_parse(&p->object, text) != JSON_IS_OBJECT || !read_target(p, &target) ||
+        field_find_unknown(p, names, true) != NULL)
         return FAILURE_PUBLISH_LIST;
     if (!publish_read(p, source, &publish, &code))
         return FAILURE_NO_MEMORY;
@@ -99,12 +104,15 @@ request_parse_transaction(struct request_parser *p,
                           struct slice context,
                           uint16_t context_code)
 {
+    static const char *const names[] = {"acks", "publish", "context", NULL};
     const struct json_member *publish = json_find(&p->object, "publish");
     struct transaction *t = transaction_new();
     uint32_t position = 0;
     if (t == NULL)
         return NULL;
     unsigned code = context_code;
+    if (code == 0 && field_find_unknown(p, names, false) != NULL)
+        code = FAILURE_ACKS;
     if (code == 0)
         code = read_acks(p, json_find(&p->object, "acks"), t);
     if (code == 0 && publish != NULL) {

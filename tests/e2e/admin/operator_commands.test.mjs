@@ -181,6 +181,25 @@ test("a message's history survives a failover", async () => {
   publisher = await until(() => cluster.publisher({ node: alive }));
 });
 
+test("a purge or redrive with an unknown field fails and changes nothing", async () => {
+  await empty();
+  const ids = await addDeadLetters(2);
+  const purge = { cmd: "purge", state: "dlq", count: 10 };
+  for (const [request, field] of [
+    [{ ...purge, dryRun: true }, "dryRun"],
+    [{ ...purge, key: "customer-7" }, "key"],
+    [{ ...purge, id: ids[0] }, "id"],
+    [{ ...purge, filter: { match: "x" } }, "filter"],
+    [{ cmd: "redrive", count: 10, "dry-run": true }, "dry-run"],
+    [{ cmd: "redrive", id: ids[0], to: "other" }, "to"],
+  ]) {
+    const { code, reason, context } = await admin.ask({ ...request, context: 1 });
+    assert.deepEqual([code, context, /'(.*)' is unknown/.exec(reason)?.[1]], [400, 1, field]);
+  }
+  assert.equal((await admin.ask({ ...purge, dryrun: true })).count, 2);
+  assert.equal((await admin.ask({ cmd: "deldlqmsg", id: ids[0], note: "ignored" })).status, "Success.");
+});
+
 test("an administrator redrives and purges in pages", async () => {
   await empty();
   const ids = await addDeadLetters(5);
