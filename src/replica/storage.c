@@ -18,9 +18,10 @@
 /* A leader that lacks backlog segments transfers its leadership only after this time,
  * which is long enough to repair a single file. */
 #define MISSING_MS  2000
-/* The maximum number of peer frames that can wait for a store. Further frames are dropped,
- * and the peers retry them. */
-#define FRAMES      32
+/* The maximum number and total size of the peer frames that can wait for a store. Further frames
+ * are dropped, and the peers retry them. */
+#define FRAMES      (2 * STORE_PREFETCH_REQUESTS)
+#define FRAME_BYTES (32 * STORE_CHUNK_BYTES)
 
 _Static_assert(REPORT_MS < STORAGE_STALLED_MS, "a stalled store's report must have expired");
 
@@ -125,6 +126,7 @@ on_job_done(struct replica *r, struct storage *s, struct store_job *job)
         break;
     case STORE_JOB_RECEIVE:
         s->waiting_frames--;
+        s->waiting_frame_bytes -= job->bytes->size;
         break;
     case STORE_JOB_SEND:
         send_frame(r, s, job->peer, job->bytes);
@@ -225,13 +227,15 @@ storage_receive(struct replica *r, enum store_kind kind, uint64_t peer, struct b
         return ST_INVALID;
     if (frame.type == STORE_FRAME_REPORT) {
         record_report(r, s, peer, &frame.report);
-    } else if (storage_activate(s, kind == STORE_BACKLOG) && s->waiting_frames < FRAMES) {
+    } else if (storage_activate(s, kind == STORE_BACKLOG) && s->waiting_frames < FRAMES &&
+               s->waiting_frame_bytes < FRAME_BYTES) {
         /* A node without any backlog replies too, because the peer may be waiting to learn that
          * no node has a segment. */
         struct store_job *job = store_job_new(STORE_JOB_RECEIVE);
         job->peer = peer;
         job->bytes = blob_get(body);
         s->waiting_frames++;
+        s->waiting_frame_bytes += body->size;
         storage_post(s, job);
     }
     return ST_OK;
@@ -446,6 +450,7 @@ storage_poll(struct replica *r, enum store_kind kind)
     view->has_all_peers = view->peer_count == log.peer_count;
     view->is_current = s->is_current = s->is_current || has_replayed(r, &log);
     view->index = r->last_applied;
+    view->is_standby = standby_is_self(r);
     if (kind == STORE_BACKLOG && log.is_full)
         view->peer_ahead = find_peer_ahead(r, view);
     if (kind == STORE_ARCHIVE)

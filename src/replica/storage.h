@@ -108,8 +108,9 @@ struct storage {
     uint64_t write_at_ms;
     /* The size of the write jobs that the store has not finished. */
     uint64_t waiting_bytes;
-    /* The number of peer frames that the store has not processed. */
+    /* The number and size of the peer frames that the store has not processed. */
     uint32_t waiting_frames;
+    uint32_t waiting_frame_bytes;
     /* The number of fsyncs that were requested from the store. The field `synced` counts
      * those that have completed. */
     uint64_t syncs;
