@@ -138,6 +138,7 @@ enum events_list {
     X(EVENT_BACKUP_RECORD, 2, "backup.record", EVENTS_AUDIT) \
     X(EVENT_CONNECTION_CLOSE, 2, "connection.close", EVENTS_AUDIT) \
     X(EVENT_TRASH_EVICT, 3, "trash.evict", EVENTS_AUDIT) \
+    X(EVENT_UNROUTABLE, 3, "msg.unroutable", EVENTS_NOTIFICATIONS) \
     X(EVENT_CLUSTER_RESTORE, 3, "cluster.restore", EVENTS_AUDIT) \
     X(EVENT_CLUSTER_RECOVER, 3, "cluster.recover", EVENTS_AUDIT)
 

@@ -28,9 +28,11 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/stats_history.c src/queue/stats_history.h \
 	src/queue/subset.c src/queue/subset.h \
 	src/queue/task.c src/queue/task.h \
+	src/queue/trash/bin_notes.c src/queue/trash/bin_notes.h \
 	src/queue/trash/bins.c src/queue/trash/bins.h \
 	src/queue/trash/definition.c src/queue/trash/definition.h \
 	src/queue/trash/definition_format.c \
+	src/queue/trash/ended_routes.c src/queue/trash/ended_routes.h \
 	src/queue/trash/trash.c src/queue/trash/trash.h \
 	src/queue/trash/trash_fields.h \
 	src/queue/trash/trash_format.c \

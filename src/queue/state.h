@@ -92,7 +92,10 @@ struct trash {
     uint64_t definition_bytes; /* The memory of the bins' definitions. */
     struct tenant *tenant;     /* The tenant of all bins. */
     struct trash_status status;
-    bool is_changed; /* Set with bin.is_changed. Not replicated. */
+    /* The remaining fields are not replicated. */
+    bool is_changed;         /* Set with bin.is_changed. */
+    bool may_have_open_lags; /* False if no bin has had one (queue/trash/bin_notes.h). */
+    uint32_t ended_routes[ENDED_ROUTE_SETS][ENDED_ROUTE_WAYS];
 };
 
 enum queue_change { QUEUE_ADDED, QUEUE_CONFIGURED, QUEUE_REMOVED };

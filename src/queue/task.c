@@ -11,7 +11,7 @@
 #include "queue/record/record_codec.h"
 #include "queue/snapshot/digest.h"
 #include "queue/snapshot/snapshot_write.h"
-#include "queue/trash/trash.h"
+#include "queue/trash/bin_notes.h"
 #include "queue/undo_records.h"
 
 #include <assert.h>
@@ -264,6 +264,25 @@ task_step(struct state *s, struct queue *q, const struct record_task_step *step,
     }
     if (task != &single)
         task_count(s, q, task, moved, merged);
+}
+
+void
+task_feed(struct state *s, struct queue *q, const struct record_feed *feed)
+{
+    const struct queue_task *running = task_by_id(q, &feed->task);
+    assert(running != NULL && running->state == TASK_RUNNING &&
+           (task_is_replay(running->kind) || running->kind == TASK_RESTORE) &&
+           "the record refers to a replay or restore that is not running");
+    struct queue_task task = *running;
+    struct queue *bin = task.kind == TASK_RESTORE ? state_queue(s, task.restore.bin) : NULL;
+    if (bin != NULL) {
+        /* The total has counted the messages that do not pass the subscription's filter. */
+        uint64_t skipped = excess_u64(bin_advance_lag(s, bin, q, feed->cursor), feed->count);
+        task.total -= task.max == 0 ? min_u64(skipped, task.total) : 0;
+    } else if (task.kind != TASK_RESTORE) {
+        task.cursor = feed->cursor;
+    }
+    task_count(s, q, &task, feed->count, 0);
 }
 
 void

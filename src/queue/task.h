@@ -119,6 +119,9 @@ void task_count(struct state *s,
                 uint32_t moved,
                 uint32_t merged);
 
+/* Advances the replay or restore of q that a FEED record names. */
+void task_feed(struct state *s, struct queue *q, const struct record_feed *feed);
+
 /* Replaces the queue's counts of the replays and redrives of one day. */
 void task_set_daily(struct state *s, struct queue *q, const struct daily_tasks *counts);
 

@@ -310,8 +310,8 @@ store(struct broker *b, const struct record *record)
 {
     batch_begin(b, true);
     batch_add(b, NULL, record);
-    const struct subscription *sub =
-        subscription_set(b->state, state_queue(b->state, record->queue), &record->subscription);
+    const struct subscription *sub = state_apply_subscription(
+        b->state, state_queue(b->state, record->queue), &record->subscription);
     catch_up_update(b, sub);
     return sub;
 }

@@ -356,6 +356,12 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
     case RECORD_TRASH_STATUS:
         CODE_WITH(c, trash_status_put, trash_status_get, &record->trash_status);
         return ST_OK;
+    case RECORD_BIN_NOTE:
+        CODE_U8(c, record->bin_note.kind);
+        CODE_VARINT(c, record->bin_note.topic);
+        CODE_VARINT(c, record->bin_note.end);
+        code_rest(c, &record->bin_note.key);
+        return ST_OK;
     case RECORD_BIN_EDIT:
         CODE_VARINT(c, record->bin_edit.restored_to);
         code_rest(c, &record->bin_edit.removed);

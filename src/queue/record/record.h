@@ -52,6 +52,7 @@ struct record {
         uint8_t trash_cause;     /* For QUEUE_DELETE, an enum trash_cause. */
         struct slice exchange;   /* For BIN_CREATE, the stored name. */
         struct record_bin_edit bin_edit;
+        struct record_bin_note bin_note;
         struct queue_fence fence;
         struct backup_status backup;
         struct trash_status trash_status;

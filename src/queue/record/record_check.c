@@ -319,6 +319,9 @@ fields_are_valid(const struct record *record)
         return is_time(record->trash_status.reported_ms);
     case RECORD_BIN_CREATE:
         return record_is_bin_source(record->exchange);
+    case RECORD_BIN_NOTE:
+        return record->bin_note.kind < BIN_NOTE_KINDS && record->bin_note.key.size <= UINT8_MAX &&
+               record->bin_note.end < RECORD_NUMBER_LIMIT;
     case RECORD_BIN_EDIT:
         return record->bin_edit.restored_to < BIN_FIRST_NUMBER &&
                record->bin_edit.removed.size % sizeof(uint32_t) == 0;

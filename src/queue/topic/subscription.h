@@ -204,6 +204,10 @@ void subscription_put_copy(struct bytes *out,
  * in `fields`, and returns the new subscription. */
 struct subscription *
 subscription_set(struct state *s, struct queue *topic, const struct subscription_fields *fields);
+/* Applies a SUBSCRIPTION_SET record, which includes subscription_set(). */
+struct subscription *state_apply_subscription(struct state *s,
+                                              struct queue *topic,
+                                              const struct subscription_fields *fields);
 /* Returns true if `sub`, which may be NULL, has the filter for which this SUBSCRIPTION_EDIT record
  * was made. */
 bool subscription_edit_fits(const struct subscription *sub, const struct subscription_fields *edit);

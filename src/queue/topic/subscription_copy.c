@@ -321,12 +321,7 @@ move_cursor(struct state *s, struct subscription *sub, const struct record_feed 
         subscription_seek(s, sub, &position);
         return;
     }
-    const struct queue_task *running = task_by_id(sub->queue, &feed->task);
-    assert(running != NULL && running->state == TASK_RUNNING && task_is_replay(running->kind) &&
-           "the record refers to a replay that is not running");
-    struct queue_task task = *running;
-    task.cursor = feed->cursor;
-    task_count(s, sub->queue, &task, feed->count, 0);
+    task_feed(s, sub->queue, feed);
 }
 
 void

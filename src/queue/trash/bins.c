@@ -8,7 +8,7 @@
 #include "queue/shared_settings.h"
 #include "queue/snapshot/digest.h"
 #include "queue/tenant/tenant.h"
-#include "queue/trash/trash.h"
+#include "queue/trash/bin_notes.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -120,8 +120,10 @@ bin_new(struct state *s, uint64_t number, const struct bin *fields, struct slice
 void
 bin_free(struct bin *bin)
 {
-    if (bin != NULL)
-        blob_put(bin->definition);
+    if (bin == NULL)
+        return;
+    blob_put(bin->definition);
+    bin_notes_free(bin->notes);
     mem_free(bin);
 }
 
@@ -171,7 +173,7 @@ bins_find_open(const struct state *s, const struct bin_key *key, uint64_t now_ms
     struct queue *bin = CONTAINER_OF(node, struct queue, in_names);
     uint64_t period_ms = key->cause < TRASH_PURGED ? BIN_RULE_PERIOD_MS : BIN_BULK_PERIOD_MS;
     bool is_open = now_ms < bin->created_ms + period_ms && bin->ledger.removed[REMOVED_MOVED] == 0;
-    return is_open && bin->bin->orderer == key->orderer ? bin : NULL;
+    return is_open && !bin_notes(bin)->is_closed && bin->bin->orderer == key->orderer ? bin : NULL;
 }
 
 bool

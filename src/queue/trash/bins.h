@@ -17,4 +17,12 @@ struct bin_key {
  * one. */
 struct queue *bins_find_open(const struct state *s, const struct bin_key *key, uint64_t now_ms);
 
+/* Returns the bin for a removal from q that trash_accepts(), and creates it if necessary. Returns NULL
+ * if there are too many bins. */
+struct queue *
+bins_open_for(struct state *s, const struct queue *q, enum trash_cause cause, bool is_dead);
+
+/* Creates the bin of trash_sequel_bin(), unless there are too many bins. */
+void bins_create_sequel(struct state *s, const struct queue *deletion);
+
 #endif

@@ -9,6 +9,7 @@
 #include "queue/tenant/access.h"
 #include "queue/tenant/tenant.h"
 #include "queue/topic/subscription.h"
+#include "queue/trash/bin_notes.h"
 #include "queue/undo_records.h"
 #include "queue/work_steps.h"
 
@@ -215,7 +216,10 @@ bin_restored_queue(const struct queue *bin)
 bool
 bin_is_spent(const struct queue *bin)
 {
-    return bin->counts.messages == 0 && !bin_awaits_restore(bin) && bin_restored_queue(bin) == NULL;
+    bool only_counts_missed = bin_missed(bin) > 0 && bin->ledger.entered == bin_missed(bin) &&
+                              bin->bin->cause == TRASH_UNROUTABLE;
+    return bin->counts.messages == 0 && bin_lag_count(bin) == 0 && !only_counts_missed &&
+           !bin_awaits_restore(bin) && bin_restored_queue(bin) == NULL;
 }
 
 struct queue *

@@ -8,8 +8,10 @@
 #include "queue/message/outcomes.h"
 #include "queue/metadata_fields.h"
 #include "queue/topic/subscription.h"
+#include "queue/trash/bin_notes.h"
 #include "queue/trash/bins.h"
 #include "queue/trash/definition.h"
+#include "queue/trash/ended_routes.h"
 #include "queue/undo_records.h"
 
 #include <assert.h>
@@ -87,13 +89,26 @@ create_bin(struct state *s, const struct bin_key *key, uint64_t source_created_m
     return bin;
 }
 
-/* Returns the bin for a removal from q that trash_accepts(), or NULL if there are too many bins. */
-static struct queue *
-bin_for(struct state *s, const struct queue *q, enum trash_cause cause, bool is_dead)
+static struct bin_key
+removal_key(const struct queue *q, enum trash_cause cause, bool is_dead)
 {
     struct bin_key key = {.source = q->number, .cause = cause, .is_dead = is_dead};
     if (cause == TRASH_PURGED || cause == TRASH_DELETED)
-        key.orderer = s->trash.status.orderer;
+        key.orderer = q->state->trash.status.orderer;
+    return key;
+}
+
+struct queue *
+trash_purge_bin(const struct queue *q, bool is_dead, uint64_t now_ms)
+{
+    const struct bin_key key = removal_key(q, TRASH_PURGED, is_dead);
+    return bins_find_open(q->state, &key, now_ms);
+}
+
+struct queue *
+bins_open_for(struct state *s, const struct queue *q, enum trash_cause cause, bool is_dead)
+{
+    struct bin_key key = removal_key(q, cause, is_dead);
     struct queue *bin = bins_find_open(s, &key, s->outcomes.entry_ms);
     if (bin == NULL) {
         key.source_name = slice_from_text(q->name);
@@ -127,6 +142,30 @@ trash_create_exchange_bin(struct state *s, struct slice exchange, uint64_t now_m
     (void)create_bin(s, &key, source == NULL ? 0 : source->created_ms, now_ms);
 }
 
+static struct bin_key
+sequel_key(const struct queue *deletion)
+{
+    return (struct bin_key){.source = deletion->bin->source,
+                            .source_name = slice_from_text(deletion->bin->source_name),
+                            .cause = TRASH_UNROUTABLE,
+                            .orderer = deletion->bin->orderer};
+}
+
+struct queue *
+trash_sequel_bin(const struct queue *deletion, uint64_t now_ms)
+{
+    const struct bin_key key = sequel_key(deletion);
+    struct queue *bin = bins_find_open(deletion->state, &key, now_ms);
+    return bin != NULL && bin->number > deletion->number ? bin : NULL;
+}
+
+void
+bins_create_sequel(struct state *s, const struct queue *deletion)
+{
+    const struct bin_key key = sequel_key(deletion);
+    (void)create_bin(s, &key, deletion->bin->source_created_ms, s->outcomes.entry_ms);
+}
+
 /* --- Filling bins --- */
 
 /* A message keeps its order number, which no other message of its source has. */
@@ -148,7 +187,7 @@ trash_redirect(struct state *s,
 {
     if (m->fields.durability == 0 || !trash_accepts(m->queue, cause))
         return;
-    struct queue *bin = bin_for(s, m->queue, cause, m->state == MESSAGE_DEAD);
+    struct queue *bin = bins_open_for(s, m->queue, cause, m->state == MESSAGE_DEAD);
     if (bin == NULL || !queue_id_is_free(bin, &m->id))
         return;
     if (bin_is_full(bin, message_cost_bytes(m)))
@@ -165,7 +204,7 @@ trash_bin_for_segment(struct state *s,
 {
     if (backlog_is_stats(g) || !trash_accepts(q, cause))
         return NULL;
-    struct queue *bin = bin_for(s, q, cause, g->stream.kind == BACKLOG_DEAD);
+    struct queue *bin = bins_open_for(s, q, cause, g->stream.kind == BACKLOG_DEAD);
     return bin == NULL || backlog_find(bin, g->id) != NULL ? NULL : bin;
 }
 
@@ -186,7 +225,7 @@ static void
 take_resident(struct state *s, struct queue *q, enum trash_cause cause, bool is_dead)
 {
     const struct tree *ids = is_dead ? &q->dead : &q->messages;
-    struct queue *bin = ids->count == 0 ? NULL : bin_for(s, q, cause, is_dead);
+    struct queue *bin = ids->count == 0 ? NULL : bins_open_for(s, q, cause, is_dead);
     if (bin == NULL)
         return;
     map_reserve(&bin->by_id, ids->count);
@@ -207,11 +246,14 @@ void
 trash_take_queue(struct state *s, struct queue *q, enum trash_cause cause)
 {
     assert(q->counts.messages == q->counts.durable);
+    if (q->topic == NULL && queue_is_disposable(q))
+        ended_routes_add(s, q);
     if (!trash_accepts(q, cause))
         return;
-    struct queue *first = trash_keeps_definition_of(q) ? bin_for(s, q, cause, false) : NULL;
+    struct queue *first = trash_keeps_definition_of(q) ? bins_open_for(s, q, cause, false) : NULL;
     if (first != NULL)
         blob_put(bin_swap_definition(first, definition_copy(s, q)));
+    bin_take_lags(s, q, cause);
     take_resident(s, q, cause, false);
     take_resident(s, q, cause, true);
     for (struct backlog_segment *g = backlog_after(q, 0); g != NULL;) {

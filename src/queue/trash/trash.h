@@ -28,6 +28,14 @@
 struct backlog_segment;
 struct message_position;
 
+/* What one of the largest senders has in a bin (broker/trash/bin_shares.h). */
+struct bin_share {
+    uint32_t user;
+    uint32_t used_bytes;
+};
+
+#define BIN_SHARES 8
+
 struct bin {
     /* The number of the queue or exchange from which the messages come, or 0 for a built-in exchange
      * that has no object. The source may no longer exist. */
@@ -39,7 +47,10 @@ struct bin {
     bool is_dead;
     struct blob *definition; /* See queue/trash/definition.h. May be NULL. */
     uint64_t restored_to; /* The number of the queue that was created from the definition, or 0. */
+    struct bin_notes *notes; /* See queue/trash/bin_notes.h. May be NULL. */
     /* The remaining numbers are not replicated. */
+    struct bin_share account_shares[BIN_SHARES];
+    struct bin_share key_shares[BIN_SHARES];
     bool is_changed;        /* Set when messages enter. The leader clears it. */
     bool is_restoring;      /* A mark of broker/trash/trash_bounds.c. */
     uint64_t adoptions;     /* How many segments the bin has adopted. */
@@ -96,6 +107,13 @@ struct queue *trash_bin_by_name(const struct state *s, struct slice name);
 /* Returns the bin that now receives the unroutable publishes of the exchange with this stored name,
  * or NULL if there is none. */
 struct queue *trash_exchange_bin(const struct state *s, struct slice exchange, uint64_t now_ms);
+
+/* Returns the bin that now receives the publishes for the queue whose deletion has left this bin, or
+ * NULL if there is none. It has the same source, and the cause TRASH_UNROUTABLE. */
+struct queue *trash_sequel_bin(const struct queue *deletion, uint64_t now_ms);
+
+/* Returns the bin that now receives the purged waiting messages or dead letters of q, or NULL. */
+struct queue *trash_purge_bin(const struct queue *q, bool is_dead, uint64_t now_ms);
 
 /* Returns true if a message with this memory cost would exceed BIN_RULE_MAX_BYTES. */
 bool bin_is_full(const struct queue *bin, uint64_t cost_bytes);

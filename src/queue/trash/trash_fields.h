@@ -10,6 +10,7 @@
 #define TRASH_STATUS_SINCE      3
 /* From this format version on, bins have definitions, and dead letters are restored as such. */
 #define TRASH_DEFINITIONS_SINCE 3
+#define BIN_NOTES_SINCE         3 /* See queue/trash/bin_notes.h. */
 #define TRASH_KEEP_DAYS         7 /* For how long a message can be restored. */
 
 /* Why the messages of a bin have left their queue. Records and snapshots store these numbers. */
@@ -50,5 +51,28 @@ struct record_bin_edit {
     uint64_t restored_to;
     struct slice removed; /* The positions of other parts to remove, as ascending u32 values. */
 };
+
+/* What a BIN_NOTE record does (queue/trash/bin_notes.h). Records store these numbers. */
+enum bin_note_kind {
+    BIN_NOTE_CLOSE, /* The bin receives no further messages. */
+    /* The record's queue is purged of its lag. All other kinds apply to a bin. */
+    BIN_NOTE_LAG,
+    BIN_NOTE_TRIMMED,    /* The parts of the bin's lags that have left their archives are missed. */
+    BIN_NOTE_SEQUEL,     /* Creates the trash_sequel_bin() of this bin. */
+    BIN_NOTE_UNROUTABLE, /* The bin was offered a message that an operator should hear of. */
+    BIN_NOTE_KINDS
+};
+
+/* The fields of BIN_NOTE. */
+struct record_bin_note {
+    uint8_t kind;     /* An enum bin_note_kind. */
+    uint64_t topic;   /* For BIN_NOTE_LAG, the topic's number. */
+    uint64_t end;     /* For BIN_NOTE_LAG, the sequence number after the last purged message. */
+    struct slice key; /* For BIN_NOTE_UNROUTABLE, the routing key. */
+};
+
+/* The size of the table of queue/trash/ended_routes.h. */
+#define ENDED_ROUTE_SETS 2048
+#define ENDED_ROUTE_WAYS 4
 
 #endif

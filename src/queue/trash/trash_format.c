@@ -7,6 +7,7 @@
 #include "queue/record/record_check.h"
 #include "queue/record/record_codec.h"
 #include "queue/snapshot/digest.h"
+#include "queue/trash/bin_notes.h"
 #include "queue/trash/definition.h"
 
 /* The contents of a SNAPSHOT_BIN frame. */
@@ -33,6 +34,8 @@ code_bin(struct record_codec c, struct stored_bin *stored, struct bin *fields)
     CODE_SINCE(c, TRASH_DEFINITIONS_SINCE, CODE_VARINT, fields->restored_to);
     if (CODE_HAS(c, TRASH_DEFINITIONS_SINCE, stored->definition.size > 0))
         CODE_SLICE(c, stored->definition, CODE_VARINT);
+    if (CODE_HAS(c, BIN_NOTES_SINCE, bin_notes_are_set(fields->notes)))
+        CODE_WITH(c, bin_notes_put, bin_notes_get, &fields->notes);
     CODE_VARINT(c, stored->ledger.entered);
     CODE_WITH(c, ledger_removed_put, ledger_removed_get, stored->ledger.removed);
     code_rest(c, &stored->source_name);
@@ -75,8 +78,11 @@ snapshot_bin_get(struct state *s, struct reader *r, uint64_t *digest)
         fields.source_created_ms >= RECORD_TIME_LIMIT || fields.cause == TRASH_FINAL ||
         fields.cause >= TRASH_CAUSES || !record_is_bin_source(stored.source_name) ||
         fields.restored_to >= s->next_queue ||
-        !definition_is_valid(stored.definition, &fields, stored.source_name))
+        !definition_is_valid(stored.definition, &fields, stored.source_name)) {
+        bin_notes_free(fields.notes);
         return ST_CORRUPT;
+    }
+    s->trash.may_have_open_lags |= fields.notes != NULL;
     if (stored.definition.size > 0)
         fields.definition = blob_copy(stored.definition);
     struct queue *bin = bin_new(s, stored.number, &fields, stored.source_name);

@@ -451,6 +451,8 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_WITHDRAWN_SET:
     case RECORD_WITHDRAWN_END:
         return true;
+    case RECORD_BIN_NOTE:
+        return state_missing_dependency(fit->state, record) == NULL;
     case RECORD_BIN_EDIT:
         record->bin_edit.restored_to %= fit->state->next_queue;
         return true;

@@ -401,6 +401,8 @@ rig_sample(enum record_type type)
         record.trash_status = (struct trash_status){3, 7000, 5000};
     } else if (type == RECORD_BIN_CREATE) {
         record.exchange = slice_from_text("topics/jobs");
+    } else if (type == RECORD_BIN_NOTE) {
+        record.bin_note = (struct record_bin_note){BIN_NOTE_LAG, 4, 900, slice_from_text("key")};
     } else if (type == RECORD_BIN_EDIT) {
         record.bin_edit = (struct record_bin_edit){7, slice_of("\2\0\0\0", 4)};
     } else if (type == RECORD_TIME_OFFSET) {
