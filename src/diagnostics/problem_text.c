@@ -108,8 +108,8 @@ no_leader(struct problem_text *s, const struct problem_subject *of)
         bytes_put_text(&s->cause, "It has a different history than other nodes.");
         bytes_put_text(&s->next, "Follow TWO HISTORIES in holdfast-cluster(7).");
         if (is_split(c))
-            bytes_put_text(&s->next, " To keep this node's history, restart the node after the "
-                                     "nodes of the other one have stopped.");
+            bytes_put_text(&s->next, " To keep this node's history, stop the nodes of the other "
+                                     "one, and delete split-DATE in this node's data directory.");
         return;
     }
     if (c->is_removed) {
