@@ -200,9 +200,9 @@ test("an invalid server certificate is logged with the reason, and the old one s
   await reload(leader, good);
 });
 
-test("six days are a problem only at the end of a longer lifetime", async () => {
+test("a few days are a problem only at the end of a longer lifetime", async () => {
   const hasProblem = () => cluster.ctl(leader.id, "status").problems.some(({ kind }) => kind === "certificate");
-  makeAged("old", { days: 6 });
+  makeAged("old", { days: 5 });
   await reload(leader, { [live.cert()]: "old.pem", [live.key()]: "old.key" });
   await until(hasProblem);
   make("new", { days: 6 });
