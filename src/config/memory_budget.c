@@ -211,13 +211,22 @@ without_overhead(uint64_t addresses)
     return addresses > 2 * ADDRESS_OVERHEAD ? addresses - ADDRESS_OVERHEAD : addresses / 2;
 }
 
+/* Only the file meminfo shows the limit of an LXC container, but a sandbox can hide that file. */
 static uint64_t
-machine_bytes(void)
+machine_bytes(const char *proc)
 {
+    char path[PATH_BYTES];
+    char line[LINE_BYTES];
     struct sysinfo info;
-    if (sysinfo(&info) != 0)
-        return 1024 * MIB;
-    return (uint64_t)info.totalram * info.mem_unit;
+    uint64_t bytes = sysinfo(&info) == 0 ? (uint64_t)info.totalram * info.mem_unit : 1024 * MIB;
+    (void)snprintf(path, sizeof path, "%s/../meminfo", proc);
+    FILE *f = fopen(path, "re");
+    while (f != NULL && fgets(line, sizeof line, f) != NULL)
+        if (strncmp(line, "MemTotal:", strlen("MemTotal:")) == 0)
+            bytes = 1024 * strtoull(line + strlen("MemTotal:"), NULL, 10);
+    if (f != NULL)
+        (void)fclose(f);
+    return bytes;
 }
 
 uint32_t
@@ -229,7 +238,7 @@ memory_default_threads(uint64_t limit_bytes, uint64_t cores)
 void
 memory_budget_compute(const char *proc, uint32_t threads, struct memory *ret_memory)
 {
-    uint64_t machine = machine_bytes();
+    uint64_t machine = machine_bytes(proc);
     uint64_t cgroup = memory_cgroup_limit(proc);
     uint64_t data = resource_limit(RLIMIT_DATA);
     struct memory m = {.limit_bytes = NONE, .address_bytes = resource_limit(RLIMIT_AS)};

@@ -79,6 +79,18 @@ START_TEST(machine_memory_applies_without_a_cgroup)
 }
 END_TEST
 
+START_TEST(meminfo_shows_the_limit_of_a_container)
+{
+    struct memory m;
+    char proc[sizeof root + sizeof "/self"];
+    (void)snprintf(proc, sizeof proc, "%s/self", root);
+    dir_put(root, "self/cgroup", "0::/\n");
+    dir_put(root, "meminfo", "MemTotal:        1048576 kB\nMemFree:          524288 kB\n");
+    memory_budget_compute(proc, 1, &m);
+    ck_assert_uint_eq(m.limit_bytes, 1024 * MIB);
+}
+END_TEST
+
 START_TEST(default_threads_follow_the_cores_and_the_memory)
 {
     struct memory m;
@@ -128,6 +140,7 @@ memory_suite(void)
     tcase_add_test(t, lowest_cgroup_v1_limit_applies);
     tcase_add_test(t, cgroup_path_is_relative_to_the_container_mount);
     tcase_add_test(t, machine_memory_applies_without_a_cgroup);
+    tcase_add_test(t, meminfo_shows_the_limit_of_a_container);
     tcase_add_test(t, default_threads_follow_the_cores_and_the_memory);
     tcase_add_test(t, memory_pressure_has_hysteresis);
     tcase_add_test(t, a_load_stops_below_the_cgroup_limit_and_estimates_its_need);
