@@ -48,7 +48,8 @@ free_bytes(struct disk *d)
         return UINT64_MAX;
     /* A file system without a fixed number of inodes reports a total of 0. */
     atomic_store(&d->lacks_inodes, s.f_files != 0 && s.f_favail < INODES_MIN);
-    return (uint64_t)(geteuid() == 0 ? s.f_bfree : s.f_bavail) * s.f_frsize;
+    /* On Btrfs, f_bfree includes space that even root cannot use for data. */
+    return (uint64_t)s.f_bavail * s.f_frsize;
 }
 
 static void

@@ -286,7 +286,7 @@ space_of(struct store_location ctx)
         return (struct store_space){0, 0};
     return (struct store_space){
         .total_bytes = (uint64_t)s.f_blocks * s.f_frsize,
-        .free_bytes = (uint64_t)(geteuid() == 0 ? s.f_bfree : s.f_bavail) * s.f_frsize,
+        .free_bytes = (uint64_t)s.f_bavail * s.f_frsize,
     };
 }
 

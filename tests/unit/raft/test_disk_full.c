@@ -136,8 +136,8 @@ my_fstatvfs(int fd, struct statvfs *ret_stat)
 {
     int rv = fstatvfs(fd, ret_stat);
     ret_stat->f_blocks = (fsblkcnt_t)1 << 30;
-    if (is_full)
-        ret_stat->f_bfree = ret_stat->f_bavail = 0;
+    if (is_full) /* Like Btrfs, which leaves its unusable space in f_bfree. */
+        ret_stat->f_bavail = 0;
     return rv;
 }
 
