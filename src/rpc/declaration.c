@@ -204,7 +204,8 @@ enum argument_id {
     RETRY_MAX,
 };
 
-#define ARGUMENT_WORDS 4
+#define ARGUMENT_WORDS       4
+#define DISCONNECTED_TIMEOUT "x-consumer-disconnected-timeout"
 
 /* clang-format off */
 static const struct argument_info {
@@ -273,6 +274,7 @@ declaration_add_argument(struct queue_declaration *d, struct slice name, struct 
             return true;
         }
     }
+    d->has_disconnected_timeout |= slice_equal_text(name, DISCONNECTED_TIMEOUT);
     identity_add_name(d->ignored, sizeof d->ignored, name);
     return false;
 }
@@ -504,6 +506,8 @@ declaration_put_queue(struct api_request *r, const struct queue_declaration *d)
     for (unsigned i = 0; i < QUEUE_ARGUMENTS; i++)
         if (!is_valid(&ARGUMENTS[i], &a[i]))
             return (struct argument_error){ARGUMENTS[i].name, ARGUMENTS[i].rule};
+    if (d->has_disconnected_timeout)
+        return (struct argument_error){DISCONNECTED_TIMEOUT, "is not supported: remove it"};
     if (a[DEAD_KEY].type != ARGUMENT_ABSENT && a[DEAD_EXCHANGE].type == ARGUMENT_ABSENT)
         return (struct argument_error){ARGUMENTS[DEAD_KEY].name, "needs x-dead-letter-exchange"};
     declaration_put_flag(r, METADATA_DURABLE, d->is_durable && !d->is_exclusive);

@@ -88,6 +88,7 @@ struct queue_declaration {
     bool is_exclusive;
     bool is_auto_delete;
     bool has_any_type;
+    bool has_disconnected_timeout; /* True for an argument that cannot be obeyed. */
     struct argument arguments[QUEUE_ARGUMENTS];
     char ignored[IGNORED_BYTES + 1];
 };

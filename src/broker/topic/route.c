@@ -201,7 +201,11 @@ visit(struct walk *w, const struct queue *topic)
     const struct topic *t = topic->topic;
     uint32_t delay_ms =
         t->routing.is_delayed && !w->publish->is_released ? bindings_delay_ms(&w->view) : 0;
-    if (delay_ms > 0) {
+    /* The holding queue replaces the message's own delay, so the longer one decides. */
+    const struct message_fields *f = &w->publish->fields;
+    uint64_t own_ms =
+        w->publish->uses_default_delay ? 0 : UINT64_C(1000) * f->delay_secs + f->delay_rest_ms;
+    if (delay_ms > own_ms) {
         hold(w, topic, delay_ms);
         return;
     }

@@ -173,6 +173,11 @@ check_features(const struct amqp_link *link, const struct amqp_attach *attach)
         !(link->options & LINK_IS_BROWSER) && !amqp_is_text(&t->distribution_mode, "move"))
         return AMQP_ERROR_OF("invalid-field", "The distribution-mode must be move, or "
                                               "copy if the address is a plain name.");
+    if (!link->is_producer &&
+        amqp_find(&attach->properties, "rabbitmq:consumer-timeout").type != AMQP_NULL)
+        return AMQP_ERROR_OF("not-implemented",
+                             "A link cannot have its own rabbitmq:consumer-timeout. "
+                             "Set ack-timeout-secs for the queue.");
     if (t->is_malformed)
         return AMQP_ERROR_OF("decode-error", "The source or target is malformed.");
     return AMQP_NO_ERROR;

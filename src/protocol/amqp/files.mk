@@ -7,6 +7,7 @@ src_protocol_amqp_libamqp_a_SOURCES = \
 	src/protocol/amqp/consumer.c \
 	src/protocol/amqp/container.c \
 	src/protocol/amqp/coordinator.c \
+	src/protocol/amqp/delay.c src/protocol/amqp/delay.h \
 	src/protocol/amqp/encode.c src/protocol/amqp/encode.h \
 	src/protocol/amqp/error.c src/protocol/amqp/error.h \
 	src/protocol/amqp/filters.c src/protocol/amqp/filters.h \

@@ -7,6 +7,7 @@
 #include "base/text/text.h"
 #include "base/text/virtual_host.h"
 #include "encoding/amqp091_death.h"
+#include "protocol/amqp/delay.h"
 #include "protocol/amqp/encode.h"
 #include "protocol/content/content.h"
 #include "protocol/content/system_attributes.h"
@@ -41,26 +42,6 @@ read_header(const struct amqp_value *section, struct amqp_header *ret_header)
                   "x-opt-scheduled-enqueue-time and " SCHEDULE_PROPERTY                            \
                   " must be integers in milliseconds, at most 100 years from now.")
 
-/* Computes the delay from from_ms until `time`, and stores it in *publish if it is
- * longer than the delay already there. If a message specifies several delays, the
- * longest therefore applies. Returns false if `time` is not an integer or the delay is
- * too long. */
-static bool
-read_delay(const struct amqp_value *time, uint64_t from_ms, struct publish_fields *publish)
-{
-    struct message_fields *f = &publish->fields;
-    if (time->type != AMQP_SIGNED && time->type != AMQP_UNSIGNED)
-        return false;
-    uint64_t delay_ms = (uint64_t)1000 * f->delay_secs + f->delay_rest_ms;
-    bool is_negative = time->type == AMQP_SIGNED && (int64_t)time->number < 0;
-    if (!is_negative && time->number > from_ms + delay_ms)
-        delay_ms = time->number - from_ms;
-    publish->uses_default_delay = false;
-    f->delay_secs = (uint32_t)(delay_ms / 1000);
-    f->delay_rest_ms = (uint16_t)(delay_ms % 1000);
-    return delay_ms / 1000 <= LIMIT_SCHEDULE_SECS;
-}
-
 /* Applies the application property in which ActiveMQ Artemis takes a delivery time. Returns false
  * if it is invalid. */
 static bool
@@ -74,7 +55,7 @@ read_schedule_property(const struct amqp_options *options,
         return true;
     struct amqp_value value = amqp_find(section, SCHEDULE_PROPERTY);
     return value.type == AMQP_NULL ||
-           read_delay(&value, options->wall_ms_cb(options->context), publish);
+           amqp_delay_apply(&value, options->wall_ms_cb(options->context), publish);
 }
 
 static bool
@@ -97,12 +78,12 @@ read_annotations(const struct amqp_options *options,
         struct amqp_value value = amqp_next(&f);
         if (value.type == AMQP_NULL)
             continue;
-        bool is_time = amqp_is_text(&key, "x-opt-delivery-time") ||
+        bool is_time = amqp_is_text(&key, AMQP_DELIVERY_TIME_NAME) ||
                        amqp_is_text(&key, "x-opt-scheduled-enqueue-time") ||
                        amqp_is_text(&key, SCHEDULE_PROPERTY);
         if (is_time || amqp_is_text(&key, "x-opt-delivery-delay")) {
             uint64_t from_ms = is_time ? options->wall_ms_cb(options->context) : 0;
-            if (!read_delay(&value, from_ms, publish))
+            if (!amqp_delay_apply(&value, from_ms, publish))
                 return DELAY_ERROR;
         } else if (amqp_is_text(&key, AMQP_DEDUP_ID_NAME)) {
             if (!is_dedup_id(&value))

@@ -7,6 +7,7 @@
 #include "protocol/amqp/internal.h"
 
 #include "base/minmax.h"
+#include "protocol/amqp/delay.h"
 #include "protocol/amqp/transaction.h"
 
 #include <string.h>
@@ -92,16 +93,63 @@ amqp_outcome_of(const struct amqp_link *link, const struct amqp_value *state)
     return is_failed ? OUTCOME_FAILED : OUTCOME_UNSEEN;
 }
 
+/* When the messages of a disposition are delivered again. */
+struct redelivery {
+    uint64_t delay_ms;       /* 0 if the queue decides. */
+    struct amqp_error error; /* Ends the link instead, if it has a condition. */
+};
+
+/* Reads the message annotations of a modified outcome. */
+static struct redelivery
+redelivery_of(const struct amqp *a, const struct amqp_value *state)
+{
+    const struct amqp_options *options = &a->context->options;
+    struct redelivery r = {0};
+    if (state->descriptor != AMQP_MODIFIED)
+        return r;
+    struct amqp_fields f = amqp_fields_of(state);
+    amqp_skip(&f, 2); /* delivery-failed, undeliverable-here */
+    const struct amqp_value annotations = amqp_next(&f);
+    const struct amqp_value time = amqp_find(&annotations, AMQP_DELIVERY_TIME_NAME);
+    if (amqp_find(&annotations, "x-opt-deferral-token").type != AMQP_NULL)
+        r.error = AMQP_NO_DEFERRAL_ERROR;
+    else if (time.type != AMQP_NULL &&
+             !amqp_delay_read(&time, options->wall_ms_cb(options->context),
+                              LIMIT_EXTENDED_DELAY_SECS - 1, &r.delay_ms))
+        r.error = AMQP_ERROR_OF(
+            "invalid-field",
+            "The " AMQP_DELIVERY_TIME_NAME
+            " of an outcome must be an integer in milliseconds, less than 365 days from now.");
+    return r;
+}
+
+/* Ends the link of u and returns true if it cannot obey the outcome. That frees u. */
+static bool
+refuses(struct amqp *a, const struct amqp_unsettled *u, const struct redelivery *redelivery)
+{
+    if (redelivery->error.condition == NULL || !(u->link->options & LINK_STANDARD_OUTCOMES))
+        return false;
+    amqp_link_fail(a, u->link, redelivery->error);
+    return true;
+}
+
 /* Returns the request that gives the delivery u the outcome in `state`. The result has its own
  * reference to `reason`, which may be NULL. */
 static struct settle_fields
-settle_of(const struct amqp_unsettled *u, const struct amqp_value *state, struct blob *reason)
+settle_of(const struct amqp_unsettled *u,
+          const struct amqp_value *state,
+          struct blob *reason,
+          uint64_t delay_ms)
 {
+    enum outcome outcome = amqp_outcome_of(u->link, state);
+    bool is_delayed = delay_ms > 0 && (u->link->options & LINK_STANDARD_OUTCOMES);
     return (struct settle_fields){
+        .has_retry = is_delayed,
+        .retry_ms = is_delayed ? delay_ms : 0,
         .id = u->message,
         .has_id = true,
         .is_undeliverable_here = is_undeliverable_here(u->link, state),
-        .outcome = amqp_outcome_of(u->link, state),
+        .outcome = is_delayed && outcome == OUTCOME_UNSEEN ? OUTCOME_SNOOZE : outcome,
         .reason = reason == NULL ? NULL : blob_get(reason),
         .delivery_seq = u->delivery_seq,
     };
@@ -122,6 +170,7 @@ settle_range(struct amqp *a,
      * decides. */
     bool needs_reason = state->descriptor == AMQP_REJECTED;
     struct blob *reason = NULL;
+    const struct redelivery redelivery = redelivery_of(a, state);
     uint64_t end = a->settling_end != 0 ? a->settling_end : session->next_delivery;
     struct amqp_entry *entry;
     a->settling_end = 0;
@@ -132,6 +181,8 @@ settle_range(struct amqp *a,
             break;
         }
         struct amqp_unsettled *u = CONTAINER_OF(entry, struct amqp_unsettled, in_session);
+        if (refuses(a, u, &redelivery))
+            continue;
         struct awaited awaited = {(uint32_t)entry->number,
                                   is_outcome(state) ? state->descriptor : AMQP_RELEASED};
         if (needs_reason)
@@ -141,7 +192,7 @@ settle_range(struct amqp *a,
         struct request *r = amqp_link_request(a, u->link, RPC_SETTLE, context, 0);
         if (r == NULL)
             break;
-        r->settle = settle_of(u, state, reason);
+        r->settle = settle_of(u, state, reason, redelivery.delay_ms);
         r->settle.is_unconfirmed = is_settled;
         u->link->needs_barrier |= is_settled;
         amqp_account_sending(a, u->link, &u->message);
@@ -191,6 +242,7 @@ enlist_range(struct amqp *a,
 {
     struct amqp_transaction *t = amqp_transaction_find(a, amqp_transaction_id_of(state));
     const struct amqp_value outcome = outcome_in(state);
+    const struct redelivery redelivery = redelivery_of(a, &outcome);
     bool needs_reason = outcome.descriptor == AMQP_REJECTED;
     struct blob *reason = NULL;
     struct amqp_entry *entry;
@@ -202,11 +254,13 @@ enlist_range(struct amqp *a,
         next = entry->number + 1;
         if (!(u->link->options & LINK_TRANSACTIONS)) {
             amqp_transaction_fail(a, t, AMQP_NO_TRANSACTIONS_ERROR);
+        } else if (refuses(a, u, &redelivery)) {
+            amqp_transaction_fail(a, t, redelivery.error);
         } else if (t != NULL) {
             if (needs_reason)
                 reason = reason_of(u->link, &outcome);
             needs_reason = false;
-            struct settle_fields settle = settle_of(u, &outcome, reason);
+            struct settle_fields settle = settle_of(u, &outcome, reason, redelivery.delay_ms);
             u->outcome = is_outcome(&outcome) ? outcome.descriptor : AMQP_RELEASED;
             amqp_transaction_settle(a, t, u, &settle);
             session->is_transacted = true;

@@ -12,6 +12,7 @@
 #include "protocol/amqp/internal.h"
 
 #include "base/mem.h"
+#include "protocol/amqp/delay.h"
 #include "protocol/amqp/transaction.h"
 
 /* The maximum number of connection properties that are examined. */
@@ -321,8 +322,13 @@ on_link_flow(struct amqp *a, struct amqp_link *link, struct amqp_fields *f)
     bool wants_echo = amqp_next_bool(f);
     if (!amqp_check_fields(a, f))
         return;
-    if (!link->is_producer && link->attach == NULL && (link->options & LINK_TRANSACTIONS) &&
-        has_transaction_id(amqp_next(f))) {
+    const struct amqp_value properties = amqp_next(f);
+    bool is_consuming = !link->is_producer && link->attach == NULL;
+    if (is_consuming && amqp_find(&properties, "rabbitmq:deferral-tokens").type != AMQP_NULL) {
+        amqp_link_fail(a, link, AMQP_NO_DEFERRAL_ERROR);
+        return;
+    }
+    if (is_consuming && (link->options & LINK_TRANSACTIONS) && has_transaction_id(properties)) {
         amqp_link_fail(a, link,
                        AMQP_ERROR_OF("not-implemented",
                                      "Transactional acquisition is not supported. Put the txn-id "

@@ -311,6 +311,7 @@ amqp091_on_consume(struct amqp091_channel *ch, const struct amqp091_method *m)
     struct slice tag =
         m->consumer_tag.size > 0 ? m->consumer_tag : generate_tag(ch->connection, generated);
     struct amqp091_link *link = NULL;
+    struct amqp091_field timeout;
     if (find_consumer(cs, tag) != NULL)
         amqp091_fail(ch, AMQP091_NOT_ALLOWED, "attempt to reuse consumer tag '%.*s'",
                      AMQP091_TEXT(tag));
@@ -318,6 +319,10 @@ amqp091_on_consume(struct amqp091_channel *ch, const struct amqp091_method *m)
         amqp091_fail(ch, AMQP091_PRECONDITION_FAILED, "reply consumer already set");
     else if (is_for_replies(m) && !m->no_ack)
         amqp091_fail(ch, AMQP091_PRECONDITION_FAILED, "reply consumer cannot acknowledge");
+    else if (amqp091_table_find(m->arguments, slice_from_text("x-consumer-timeout"), &timeout))
+        amqp091_fail(ch, AMQP091_PRECONDITION_FAILED,
+                     "a consumer cannot have its own x-consumer-timeout: declare the queue with "
+                     "that argument, or set its ack-timeout-secs");
     else
         link = link_new(ch, m, queue, tag, NULL);
     if (link == NULL)

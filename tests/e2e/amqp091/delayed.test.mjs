@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { Api } from "../lib/api.mjs";
 import { Cluster, program, until } from "../lib/harness.mjs";
-import { closeAll, connect, consume, get, openChannel, publish } from "./support.mjs";
+import { closeAll, connect, consume, failure, get, openChannel, publish } from "./support.mjs";
 
 const HOUR = { headers: { "x-delay": 3600000 } };
 let cluster, leader, ch;
@@ -55,6 +55,34 @@ before(async () => {
 after(async () => {
   await closeAll();
   await cluster?.down();
+});
+
+test("x-opt-delivery-time delays a message on every route, and an invalid one closes the channel", async () => {
+  const at = (time, more) => ({ headers: { "x-opt-delivery-time": time, ...more } });
+  const inAnHour = Date.now() + 3600000;
+  await declare("timed");
+  await bind("timed", "timed", "", { arguments: { "x-queue-type": "quorum" } });
+  await ch.bindQueue("timed", "amq.fanout", "");
+  await publish(ch, "", "timed", "late", at(inAnHour));
+  await publish(ch, "", "timed", "late", at({ "!": "timestamp", value: Math.round(inAnHour / 1000) }));
+  await publish(ch, "amq.fanout", "", "late", at(inAnHour));
+  await publish(ch, "timed", "", "late", at(inAnHour, { "x-delay": 1 }));
+  await publish(ch, "timed", "", "held", at(Date.now() + 1, HOUR.headers));
+  const due = Date.now() + 300;
+  for (const time of [due, -1, 5]) await publish(ch, "", "timed", String(time), at(time));
+  const messages = await (await consume(ch, "timed", { noAck: true })).take(3);
+  assert.ok(Date.now() >= due - 5);
+  assert.deepEqual(
+    messages.map(({ content }) => Number(content)).sort((a, b) => a - b),
+    [-1, 5, due],
+  );
+  assert.deepEqual([show("timed").delayed, show(holding("timed")).delayed], [4, 1]);
+  for (const time of ["soon", 1.5, Date.now() + 101 * 365 * 86400000]) {
+    const channel = await open();
+    await assert.rejects(publish(channel, "", "timed", "", at(time)));
+    assert.match((await failure(channel)).message, /406.*'x-opt-delivery-time' must be an integer/);
+  }
+  await ch.deleteQueue("timed");
 });
 
 test("messages arrive in the order of their due times, unchanged but for a negative x-delay", async () => {

@@ -40,6 +40,16 @@ test("an oversized message is logged and reported with its queue, key and size",
   assert.equal((await main.checkQueue("tasks")).messageCount, 0);
 });
 
+test("a consumer's own timeout and a timeout for disconnected consumers are refused", async () => {
+  await main.assertQueue("untimed");
+  const own = consume(await openChannel(connection), "untimed", { arguments: { "x-consumer-timeout": 500 } });
+  await assert.rejects(own, /406.*own x-consumer-timeout: declare the queue with that argument/);
+  const declaration = (await openChannel(connection)).assertQueue("patient", {
+    arguments: { "x-consumer-disconnected-timeout": 500 },
+  });
+  await assert.rejects(declaration, /406.*x-consumer-disconnected-timeout.*not supported/);
+});
+
 test("x-consumer-timeout closes the channel, and a declaration need not repeat it", async () => {
   await main.assertQueue("slow", { arguments: { "x-consumer-timeout": 500 } });
   await main.assertQueue("slow");

@@ -216,6 +216,8 @@ static const char *const bad_commands[][2] = {
     {"TRANSFER(2 99 _ _ yes) VALUE DECLARE()", "DETACH(2 yes amqp:illegal-state)"},
     {"TRANSFER(2 99) DATA*5000*", "DISPOSITION(*); DETACH(2 yes amqp:link:message-size-exceeded)"},
     {"FLOW(0 100000 0 0 1 0 1 _ _ _ {#txn-id# <1>})", "DETACH(1 yes amqp:not-implemented)"},
+    {"FLOW(0 100000 0 0 1 0 1 _ _ _ {#rabbitmq:deferral-tokens# 'a'})",
+     "DETACH(1 yes amqp:not-implemented)"},
     {"ATTACH('d' 3 no _ _ SOURCE(_ _ _ _ _ _ _ _ _ #amqp:accepted:list#) COORDINATOR() "
      "_ _ 0);"
      "TRANSFER(3 99) VALUE DISCHARGE(<7>)",
