@@ -179,6 +179,7 @@ enum broken {
     BROKEN_KEY_PLAN,
     BROKEN_JOB_CANCEL,
     BROKEN_JOB_TAKEN,
+    BROKEN_JOB_WITHDRAWN,
 
     /* The transparent failover mutants, which tests/sim/mutant/mutant.c describes. */
     BROKEN_LOGGED_REPLY,
