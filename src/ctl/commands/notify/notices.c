@@ -369,6 +369,11 @@ notices_observe(struct notices *s,
         n->is_eased = false;
     for (struct slice fields; rest.size > 0 && reply_next(&rest, &fields);) {
         unlisted = excess_u64(unlisted, 1);
+        /* A worker's failure text can quote a body, which must not reach a mail or a chat. */
+        const struct json_member *redacted =
+            reply_parse(fields, &problem) ? json_find(&problem, "redacted") : NULL;
+        if (redacted != NULL)
+            fields = redacted->value;
         if (reply_parse(fields, &problem))
             observe_present(s, &v, &problem, fields);
     }
