@@ -13,7 +13,7 @@
 #include "queue/tenant/access.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
-#include "queue/trash/trash.h"
+#include "queue/trash/definition.h"
 
 #include <errno.h>
 #include <stdarg.h>
@@ -224,6 +224,12 @@ backup_disown_schedules(struct state *s, const struct queue *q)
             !access_has_expired(&key->fields, s->timestamp_ms))
             state_apply_record(s, &record, s->timestamp_ms);
     }
+}
+
+void
+backup_drop_deleted_passwords(struct state *s)
+{
+    definitions_drop_passwords(s);
 }
 
 int

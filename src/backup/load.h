@@ -76,6 +76,9 @@ bool backup_includes(const struct state *s, const struct queue *q, const struct 
 /* Removes the owner from the schedules of q that belong to an operator's key. Such keys do not move
  * with a queue, so the schedules would stop in another cluster. */
 void backup_disown_schedules(struct state *s, const struct queue *q);
+/* Erases the passwords of the deleted queues in the trash. */
+void backup_drop_deleted_passwords(struct state *s);
+
 /* Deletes all access keys, the trash and all queues that a backup of o->queue does not include
  * from the loaded state. Does
  * nothing if o->queue is NULL. Returns EXIT_NOT_FOUND if the backup has no such

@@ -187,6 +187,7 @@ drop_secrets(struct state *s)
         state_apply_record(s, &record, s->timestamp_ms);
     }
     access_drop_revoked(s);
+    backup_drop_deleted_passwords(s);
 }
 
 int

@@ -61,6 +61,7 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/takeover.c \
 	src/admin/commands/task.c src/admin/commands/task.h \
 	src/admin/commands/trash/outlook.c src/admin/commands/trash/outlook.h \
+	src/admin/commands/trash/restore.c \
 	src/admin/commands/trash/selection.c src/admin/commands/trash/selection.h \
 	src/admin/commands/trash/trash.c \
 	src/admin/commands/topic.c src/admin/commands/topic.h

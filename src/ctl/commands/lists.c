@@ -140,6 +140,7 @@ static const struct list BINS = {{"trash", "list"},
                                   {"messages", "messages", CELL_NUMBER},
                                   {"bytes", "bytes", CELL_NUMBER},
                                   {"ends (UTC)", "ends_ms", CELL_TIME},
+                                  {"definition", "definition", CELL_FLAG},
                                   {"incomplete by", "missed", CELL_RARE_NUMBER}}};
 
 static const struct list SCHEDULES = {{"schedule", "list"},

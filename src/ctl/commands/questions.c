@@ -47,6 +47,10 @@ ctl_trash_delete_question(const struct options *o, const struct json_object *dry
         return;
     unsigned long long count = reply_u64(dry, "deleted");
     bytes_printf(out, "Delete %llu message%s", count, plural(count));
+    if ((count = reply_u64(dry, "definitions")) > 0)
+        bytes_printf(out, " and %llu definition%s", count, plural(count));
+    if ((count = reply_u64(dry, "schedules")) > 0)
+        bytes_printf(out, " and %llu schedule%s", count, plural(count));
     if (o->filter != NULL)
         bytes_printf(out, " matching '%s'", o->filter);
     bytes_printf(out, " from the trash for good%s?",

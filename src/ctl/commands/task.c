@@ -2,6 +2,7 @@
  * the task's current state. These commands poll until the task ends, and keep polling
  * through leader elections. */
 #include "base/now.h"
+#include "base/text/text.h"
 #include "base/uuid.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/progress.h"
@@ -98,6 +99,38 @@ watch(const struct options *o, struct control_reply *a)
     return code;
 }
 
+/* Watches a restore. Only its first reply says what became of the queue's definition, so this adds those
+ * members and that text to the last reply. */
+static enum ctl_exit
+watch_restore(const struct options *o, struct control_reply *a)
+{
+    static const char *const names[] = {"created", "left_out", "left_out_count"};
+    struct bytes members = {};
+    struct bytes text = {};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        const struct json_member *member = json_find(&a->fields, names[i]);
+        if (member != NULL)
+            bytes_printf(&members, ",\"%s\":%.*s", names[i], (int)member->value.size,
+                         (const char *)member->value.data);
+    }
+    if (json_unescape(reply_text(&a->fields, "definition_note"), &text) == ST_OK && text.size > 0)
+        bytes_put_u8(&text, '\n');
+    enum ctl_exit code = watch(o, a);
+    if (code != CTL_DONE && text.size > 0)
+        ctl_note(o, "%.*s", (int)text.size - 1, (const char *)text.data);
+    if (code == CTL_DONE && a->json.size > 0 && json_find(&a->fields, names[0]) == NULL) {
+        a->json.size--; /* Opens the object again. */
+        bytes_printf(&a->json, "%.*s}", (int)members.size, (const char *)members.data);
+        (void)reply_parse(slice_of(a->json.data, a->json.size), &a->fields);
+        bytes_put(&text, a->text.data, a->text.size);
+        bytes_clear(&a->text);
+        bytes_put(&a->text, text.data, text.size);
+    }
+    bytes_fini(&members);
+    bytes_fini(&text);
+    return code;
+}
+
 /* Shows the dry run of a command that the node has refused without --yes, and asks. If the user agrees,
  * sends the command with --yes. */
 static enum ctl_exit
@@ -130,7 +163,8 @@ request_and_watch(const struct options *o, const char *verb, char **argv)
     if (code != CTL_DONE)
         return code;
     if (!o->has_no_wait)
-        code = watch(o, &reply);
+        code = json_find(&reply.fields, "created") != NULL ? watch_restore(o, &reply)
+                                                           : watch(o, &reply);
     if (code == CTL_DONE)
         code = control_print(o, &reply);
     control_reply_fini(&reply);

@@ -7,7 +7,7 @@
 #include "broker/core/dead_letters.h"
 #include "broker/core/internal.h"
 #include "queue/message/bulk.h"
-#include "queue/trash/trash.h"
+#include "queue/trash/definition.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -79,7 +79,8 @@ command_select_bins(struct command *command, enum bin_use use, struct bin_select
     *ret_selection =
         (struct bin_selection){.last = UINT64_MAX,
                                .permissions = use == BINS_TO_LIST ? ACCESS_TO_SEE : ACCESS_MANAGE,
-                               .admits_ordered = use != BINS_TO_ERASE};
+                               .admits_ordered = use != BINS_TO_ERASE,
+                               .includes_emptied = use == BINS_TO_RESTORE};
     if (o->queue != NULL)
         name_sources(command_host(command), slice_from_text(o->queue), ret_selection);
     (void)virtual_host_join(o->queue != NULL ? virtual_host_of(ret_selection->sources[0])
@@ -138,7 +139,8 @@ is_selected(const struct command *command, const struct bin_selection *s, const 
         return false;
     if (s->states != 0 && (s->states == BULK_STATE_DEAD) != (bin->is_dead || is_second))
         return false;
-    return q->counts.messages > 0 &&
+    return (q->counts.messages > 0 ||
+            (s->includes_emptied ? !bin_is_spent(q) : bin_has_definition(q) && !bin_is_spent(q))) &&
            (command->options.vhost == NULL ||
             slice_equal(virtual_host_of(q->name), command_host(command))) &&
            (is_own || (s->admits_ordered && caller_has_ordered(command, q)) ||
@@ -154,6 +156,15 @@ selected_bin_from(const struct command *command, const struct bin_selection *s, 
         if (is_selected(command, s, bin))
             return bin;
     return NULL;
+}
+
+bool
+command_begin_search(struct command *command, enum bin_use use)
+{
+    struct bin_search *search = command->context;
+    search->bulk.states = BULK_STATE_WAITING;
+    return command_select_bins(command, use, &search->bins) &&
+           command_read_bulk_filter(command, &search->bulk, &search->storage);
 }
 
 /* Called when a step has been committed. */
@@ -178,6 +189,8 @@ command_search_bins(struct command *command)
     struct bin_search *search = command->context;
     const struct options *o = &command->options;
     const struct queue *bin = selected_bin_from(command, &search->bins, 0);
+    while (bin != NULL && bin->counts.messages == 0) /* bound: TRASH_BINS_MAX */
+        bin = selected_bin_from(command, &search->bins, bin->number + 1);
     if (bin == NULL || (o->count != 0 && search->count == o->count)) {
         command->then_cb = NULL;
         search->done_cb(command);

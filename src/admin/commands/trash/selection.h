@@ -3,6 +3,7 @@
 #ifndef HF_ADMIN_COMMANDS_TRASH_SELECTION_H
 #define HF_ADMIN_COMMANDS_TRASH_SELECTION_H
 
+#include "admin/commands/messages/bulk.h"
 #include "admin/socket.h"
 #include "broker/operator/operate.h"
 
@@ -16,6 +17,8 @@ struct bin_selection {
     uint64_t own[2];
     bool admits_ordered; /* If true, caller_has_ordered() can take the place of the permissions. */
     uint32_t orderer;    /* The caller's key if it lacks the permissions, and otherwise 0. */
+    bool
+        includes_emptied; /* If true, a bin that a restore has emptied is selected until it is spent. */
     /* If not 0, a mask of BULK_STATE values. The bins of sources[1] then count as dead. */
     uint8_t states;
 };
@@ -57,8 +60,13 @@ struct bin_search {
     uint64_t count;
     uint64_t taken;
     bool may_expire;
-    struct bulk_result result; /* Private. */
+    struct bulk_result result;     /* Private. */
+    struct filter_storage storage; /* Private. */
 };
+
+/* Reads the selection and --filter into the zeroed search in command->context. Fails like
+ * command_select_bins(). */
+bool command_begin_search(struct command *command, enum bin_use use) MUST_USE;
 
 /* Runs the search in steps, as a dry run if the command has --dry-run, and then calls its done_cb.
  * Takes ownership of the command. */

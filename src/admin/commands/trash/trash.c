@@ -1,9 +1,7 @@
-/* Implements trash list, restore and delete. */
-#include "queue/trash/trash.h"
+/* Implements trash list and trash delete. */
 #include "admin/args.h"
 #include "admin/authz.h"
 #include "admin/commands/as_of.h"
-#include "admin/commands/messages/bulk.h"
 #include "admin/commands/table.h"
 #include "admin/commands/trash/outlook.h"
 #include "admin/commands/trash/selection.h"
@@ -12,24 +10,38 @@
 #include "base/text/plural.h"
 #include "broker/core/audit.h"
 #include "broker/core/internal.h"
-#include "queue/message/bulk.h"
+#include "broker/trash/erase_schedules.h"
+#include "queue/topic/routing_fields.h"
+#include "queue/trash/definition.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
-#define CAUSES_BYTES (TRASH_CAUSES * sizeof ", 18446744073709551615 overflowed")
-
-/* The context of a command that searches bins. */
+/* The context of trash delete. */
 struct trash_context {
     struct bin_search search;
-    struct filter_storage storage;
     struct as_of as_of;
-    char target[STORED_NAME_BYTES + 1];
-    char causes[CAUSES_BYTES]; /* The result of list_mixed_causes(). */
+    uint64_t definitions, schedules; /* How many of them are erased. */
+    uint64_t next_bin;               /* The number at which the search for schedules continues. */
 };
 
 /* --- List --- */
+
+/* Writes the members about a bin's definition. */
+static void
+put_definition(struct json_writer *w, const struct queue *bin)
+{
+    struct definition_reader first = definition_open(bin);
+    json_put_bool(w, "definition", bin_has_definition(bin));
+    if (!bin_awaits_restore(bin) || !definition_next(&first))
+        return;
+    const struct queue_part *queue = &first.part.queue;
+    json_put_string(w, "kind",
+                    queue->is_dedicated                                    ? "subscription"
+                    : !name_is_topic(first.part.name)                      ? "queue"
+                    : metadata_has(queue->metadata, METADATA_ROUTING_TYPE) ? "exchange"
+                                                                           : "topic");
+}
 
 static void
 put_bin(struct json_writer *w, const struct state *s, const struct queue *q)
@@ -43,6 +55,7 @@ put_bin(struct json_writer *w, const struct state *s, const struct queue *q)
                   !name_is_topic(source) && state_queue_by_name(s, source) != NULL);
     json_put_string(w, "cause", trash_cause_name(bin->cause));
     json_put_bool(w, "dead", bin->is_dead);
+    put_definition(w, q);
     json_put_u64(w, "messages", q->counts.messages);
     json_put_u64(w, "bytes", queue_resident_bytes(q) + q->counts.segment_bytes);
     json_put_u64(w, "created_ms", q->created_ms);
@@ -93,183 +106,6 @@ handle_trash_list(struct command *command)
     command_reply_query(command);
 }
 
-/* Creates the context, and reads the selection and --filter. On failure, sends an error reply, frees
- * the command and returns NULL. */
-static struct trash_context *
-context_new(struct command *command, enum bin_use use)
-{
-    struct trash_context *context = mem_calloc(1, sizeof *context);
-    command->context = context; /* The command frees the context. */
-    context->search.bulk.states = BULK_STATE_WAITING;
-    return command_select_bins(command, use, &context->search.bins) &&
-                   command_read_bulk_filter(command, &context->search.bulk, &context->storage)
-               ? context
-               : NULL;
-}
-
-/* --- Restore --- */
-
-/* Counts the selected messages by cause, as in "5 overflowed, 500 purged". The text is empty if all
- * have one cause. */
-static void
-list_mixed_causes(const struct command *command,
-                  const struct bin_selection *bins,
-                  char ret_text[CAUSES_BYTES])
-{
-    uint64_t messages[TRASH_CAUSES] = {};
-    unsigned causes = 0;
-    size_t size = 0;
-    SELECTED_BIN_FOREACH (bin, command, bins) {
-        causes += messages[bin->bin->cause] == 0;
-        messages[bin->bin->cause] += bin->counts.messages;
-    }
-    ret_text[0] = '\0';
-    for (enum trash_cause cause = 0; causes > 1 && cause < TRASH_CAUSES; cause++)
-        if (messages[cause] > 0)
-            size +=
-                (size_t)snprintf(ret_text + size, CAUSES_BYTES - size, "%s%" PRIu64 " %s",
-                                 size > 0 ? ", " : "", messages[cause], trash_cause_name(cause));
-}
-
-/* Sends an error reply whose member needs_yes lets holdfastctl ask, and frees the command. */
-static void
-refuse_mixed_causes(struct command *command, const struct trash_context *context)
-{
-    bytes_printf(&command->text,
-                 "the bins of %s have different causes (%s): select one from 'trash list' with "
-                 "--bin, or add --yes to restore all",
-                 name_plain_text(context->search.bins.sources[0]), context->causes);
-    struct json_writer w = command_begin_json(command);
-    command->exit = EXIT_USAGE;
-    json_put_text(&w, "error", slice_of(command->text.data, command->text.size));
-    json_put_u64(&w, "exit", command->exit);
-    json_put_bool(&w, "needs_yes", true);
-    json_object_end(&w);
-    command_done(command);
-}
-
-static void
-reply_dry_restore_cb(struct command *command)
-{
-    const struct trash_context *context = command->context;
-    const struct bin_search *search = &context->search;
-    struct json_writer w = command_begin_json(command);
-    json_put_string(&w, "queue", search->bins.sources[0]);
-    json_put_string(&w, "to", context->target);
-    json_put_u64(&w, "moved", search->count);
-    json_put_u64(&w, "remaining", search->taken);
-    json_put_bool(&w, "dry_run", true);
-    bytes_printf(&command->text, "would be restored: %" PRIu64 " message%s of %s to queue %s",
-                 search->count, plural(search->count), search->bins.sources[0], context->target);
-    if (search->taken > 0)
-        bytes_printf(&command->text, "; remaining: %" PRIu64 " " UNRESTORED_TEXT, search->taken);
-    if (context->causes[0] != '\0')
-        bytes_printf(&command->text, "\nthe bins have different causes: %s", context->causes);
-    if (search->may_expire)
-        command_warn_of_expiry(command, &w);
-    json_object_end(&w);
-    command_done(command);
-}
-
-/* A key needs no publish permission to undo its own purge or deletion. On failure, sends an error
- * reply, frees the command and returns false. */
-static bool
-require_target(struct command *command, const struct bin_selection *bins, const char *name)
-{
-    bool is_own_undo = strcmp(name, bins->sources[0]) == 0;
-    SELECTED_BIN_FOREACH (bin, command, bins)
-        is_own_undo &= caller_has_ordered(command, bin);
-    return (is_own_undo || caller_require(command, ACCESS_PUBLISH, name)) &&
-           ((!is_own_undo && bins->orderer == 0) || caller_require(command, ACCESS_TO_SET, name));
-}
-
-/* Returns the queue that a restore of this bin fills. On failure, sends an error reply, frees the
- * command and returns NULL. */
-static const struct queue *
-find_target(struct command *command, const struct bin_selection *bins, const struct queue *bin)
-{
-    const char *name = command->options.to != NULL ? command->options.to : bin->bin->source_name;
-    if (name_is_topic(slice_from_text(name))) {
-        command_fail(command, EXIT_USAGE, "%s is not a queue: name the target queue with --to",
-                     name_plain_text(name));
-        return NULL;
-    }
-    if (!require_target(command, bins, name))
-        return NULL;
-    const struct queue *q = state_queue_by_name(command_state(command), slice_from_text(name));
-    if (q != NULL)
-        return command_refuse_frozen(command, q) ? NULL : q;
-    command_refuse(command, FAILURE_NO_QUEUE,
-                   "there is no queue '%s': create it, or name another one with --to", name);
-    return NULL;
-}
-
-static void
-start_restore(struct command *command,
-              const struct trash_context *context,
-              const struct queue *oldest,
-              const struct queue *target)
-{
-    const struct options *o = &command->options;
-    const struct bin_search *search = &context->search;
-    struct task_spec spec = {
-        .kind = TASK_RESTORE,
-        .credential = command->grant.credential,
-        .rate = (uint32_t)o->rate,
-        .bin = oldest,
-        .orderer = search->bins.orderer,
-        .key = search->bulk.key,
-        .max = (uint32_t)o->count,
-        .match = search->bulk.match,
-        .forbids_expiry = !o->accepts_expiry,
-    };
-    SELECTED_BIN_FOREACH (bin, command, &search->bins)
-        spec.last_bin = bin->number;
-    command_reply_start(command, target, &spec,
-                        broker_start_task(command_broker(command), target, &spec));
-}
-
-void
-handle_trash_restore(struct command *command)
-{
-    const struct options *o = &command->options;
-    if (o->bin != NULL ? o->is_all
-                       : o->queue == NULL || (!o->is_all && o->filter == NULL && o->count == 0)) {
-        command_fail(command, EXIT_USAGE,
-                     "specify either a queue with --all, or --bin: see 'trash list'");
-        return;
-    }
-    struct trash_context *context = context_new(command, BINS_TO_RESTORE);
-    if (context == NULL)
-        return;
-    struct bin_selection *bins = &context->search.bins;
-    /* A queue has precedence over an exchange with the same name. */
-    struct bin_selection of_queue = *bins;
-    of_queue.sources[1][0] = '\0';
-    const struct queue *oldest = selected_bin_from(command, &of_queue, 0);
-    if (oldest == NULL && (oldest = selected_bin_from(command, bins, 0)) == NULL) {
-        command_fail(command, EXIT_NOT_FOUND, "the trash has no messages of %s: see 'trash list'",
-                     o->queue);
-        return;
-    }
-    (void)snprintf(bins->sources[0], sizeof bins->sources[0], "%s", oldest->bin->source_name);
-    bins->sources[1][0] = '\0';
-    const struct queue *target = find_target(command, bins, oldest);
-    if (target == NULL)
-        return;
-    list_mixed_causes(command, bins, context->causes);
-    if (!o->is_dry_run && context->causes[0] != '\0' && !o->accepts_expiry) {
-        refuse_mixed_causes(command, context);
-    } else if (!o->is_dry_run) {
-        start_restore(command, context, oldest, target);
-    } else if (command_begin_op(command)) {
-        (void)snprintf(context->target, sizeof context->target, "%s", target->name);
-        context->search.bulk.move_to = target->number;
-        context->search.done_cb = reply_dry_restore_cb;
-        command_search_bins(command);
-    }
-}
-
 /* --- Delete --- */
 
 static void
@@ -279,12 +115,21 @@ reply_deleted_cb(struct command *command)
     bool is_dry = command->options.is_dry_run;
     struct json_writer w = command_begin_json(command);
     json_put_u64(&w, "deleted", context->search.count);
+    json_put_u64(&w, "definitions", context->definitions);
+    json_put_u64(&w, "schedules", context->schedules);
     json_put_bool(&w, "dry_run", is_dry);
     if (is_dry)
         command_put_as_of(&w, &context->as_of);
     json_object_end(&w);
-    bytes_printf(&command->text, "%sdeleted for good: %" PRIu64 " message%s in the trash",
+    bytes_printf(&command->text, "%sdeleted for good: %" PRIu64 " message%s",
                  is_dry ? "would be " : "", context->search.count, plural(context->search.count));
+    if (context->definitions > 0)
+        bytes_printf(&command->text, " and %" PRIu64 " definition%s", context->definitions,
+                     plural(context->definitions));
+    if (context->schedules > 0)
+        bytes_printf(&command->text, " and %" PRIu64 " schedule%s", context->schedules,
+                     plural(context->schedules));
+    bytes_put_text(&command->text, " in the trash");
     command_reply(command);
 }
 
@@ -321,13 +166,15 @@ fix_bins(struct command *command, struct trash_context *context)
 }
 
 static void
-delete_bins(struct command *command, struct bin_search *search)
+delete_bins(struct command *command, struct trash_context *context)
 {
+    struct bin_search *search = &context->search;
     struct broker *b = command_broker(command);
     const struct queue *bin = selected_bin_from(command, &search->bins, 0);
     uint64_t count = 0;
     SELECTED_BIN_FOREACH (each, command, &search->bins) {
         search->count += each->counts.messages;
+        context->definitions += bin_has_definition(each);
         count++;
     }
     if (command->options.is_dry_run || bin == NULL)
@@ -341,6 +188,27 @@ delete_bins(struct command *command, struct bin_search *search)
     }
 }
 
+/* Searches the definitions for one turn, and the messages after the last turn. */
+static void
+erase_schedules_cb(struct command *command)
+{
+    struct trash_context *context = command->context;
+    struct broker *b = command_broker(command);
+    const struct bulk *filter = &context->search.bulk;
+    const struct queue *bin = selected_bin_from(command, &context->search.bins, context->next_bin);
+    while (bin != NULL) { /* bound: TRASH_BINS_MAX */
+        context->schedules +=
+            trash_erase_schedules(b, bin, filter->key, &filter->match, command->options.is_dry_run);
+        context->next_bin = bin->number + 1;
+        bin = selected_bin_from(command, &context->search.bins, context->next_bin);
+        if (!work_may_continue(b))
+            break;
+    }
+    command->then_cb = bin != NULL ? erase_schedules_cb : command_search_bins;
+    command_extend(command);
+    command_wait_batch(command, broker_barrier(b));
+}
+
 void
 handle_trash_delete(struct command *command)
 {
@@ -349,14 +217,15 @@ handle_trash_delete(struct command *command)
         command_fail(command, EXIT_USAGE, "specify one of --all, --bin and --filter");
         return;
     }
-    struct trash_context *context = context_new(command, BINS_TO_ERASE);
-    if (context == NULL || !fix_bins(command, context))
+    struct trash_context *context = mem_calloc(1, sizeof *context);
+    command->context = context; /* The command frees the context. */
+    if (!command_begin_search(command, BINS_TO_ERASE) || !fix_bins(command, context))
         return;
     if (o->filter == NULL) {
-        delete_bins(command, &context->search);
+        delete_bins(command, context);
         reply_deleted_cb(command);
     } else if (command_begin_op(command)) {
         context->search.done_cb = reply_deleted_cb;
-        command_search_bins(command);
+        erase_schedules_cb(command);
     }
 }
