@@ -5,6 +5,7 @@
 #include "queue/backlog/backlog.h"
 #include "replica/internal.h"
 #include "store/listing.h"
+#include "store/store.h"
 
 #define UPDATE_MS      250
 /* Reported sizes are capped at this value, so that arithmetic on them cannot overflow. */
@@ -102,8 +103,10 @@ update_backlog_space(struct replica *r)
     /* Queues can use up the disk space that archives need, even before any message is
      * paged out. Only the backlog store measures the free space for queues, so activate
      * it if there are archives. */
-    if (!storage_activate(&r->stores[STORE_BACKLOG], has_archives))
+    if (!storage_activate(&r->stores[STORE_BACKLOG], has_archives)) {
+        broker_set_log_space(r->broker, capped(rlog_free_bytes(r->rlog)), STORE_MARGIN_BYTES);
         return;
+    }
     struct disk_space space = space_of_majority(r, STORE_BACKLOG, backlog_file_bytes(r->state));
     if (!has_archives) {
         space.margin_bytes = queues_only_margin_bytes(space.margin_bytes);

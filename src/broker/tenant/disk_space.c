@@ -24,6 +24,8 @@
  * FAILURE_MESSAGE_DISK states this divisor. */
 #define MESSAGE_DIVISOR  64
 #define TRASH_DIVISOR    4
+/* The margin is at most this part of a small disk, as in store/space.c. */
+#define MARGIN_DIVISOR   3
 
 static int64_t
 used_bytes(const struct broker *b)
@@ -38,6 +40,14 @@ broker_set_free_space(struct broker *b, enum store_kind kind, struct disk_space 
     b->disk.baseline_bytes[kind] = used_bytes(b);
     if (kind == STORE_ARCHIVE)
         b->disk.is_trim_due |= b->state->has_had_topic;
+}
+
+void
+broker_set_log_space(struct broker *b, int64_t free_bytes, uint64_t margin_bytes)
+{
+    struct disk_space *space = &b->disk.space[STORE_BACKLOG];
+    space->fullest_free_bytes = free_bytes;
+    space->fullest_margin_bytes = min_u64(margin_bytes, b->disk.capacity_bytes / MARGIN_DIVISOR);
 }
 
 uint64_t

@@ -50,6 +50,11 @@ struct disk_space {
  * trimmed. Call this function again whenever this node becomes the leader. */
 void broker_set_free_space(struct broker *b, enum store_kind kind, struct disk_space space);
 
+/* Takes the place of broker_set_free_space() while no store measures the disks. No share applies then,
+ * and the free space of this node's log serves only disk_space_trash_max_bytes(). margin_bytes is the
+ * margin of a large disk. */
+void broker_set_log_space(struct broker *b, int64_t free_bytes, uint64_t margin_bytes);
+
 /* Returns the space that archives and backlogs use or could use on the disks of a store, or
  * UINT64_MAX if it is unknown. Storing messages does not change the result, which is never 0. */
 uint64_t disk_space_total_bytes(const struct broker *b, enum store_kind kind);
