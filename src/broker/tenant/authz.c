@@ -222,9 +222,23 @@ authz_allow_api(struct broker *b, const struct queue *q, struct api_request *req
            access_check(key, name, request->verdict.needed, &request->verdict);
 }
 
+/* A restore of a key's own bins needs permissions on their source and on q, but none on the bins. */
+static bool
+allows_own_restore(struct broker *b, const struct queue *q, const struct queue_task *task)
+{
+    const struct access_key *key = access_key_of(authz_keys(b), task->credential);
+    if (key == NULL || !access_allows(b->state, key, q->name, ACCESS_TO_SET))
+        return false;
+    return strncmp(task->target_name, q->name, sizeof task->target_name - 1) == 0 ||
+           (access_allows(b->state, key, task->target_name, ACCESS_TO_SET) &&
+            may_move_to(key, slice_from_text(q->name)));
+}
+
 bool
 authz_allow_task(struct broker *b, const struct queue *q, const struct queue_task *task)
 {
+    if (task->kind == TASK_RESTORE && task->restore.orderer != 0)
+        return allows_own_restore(b, q, task);
     const struct queue *from =
         task->kind == TASK_RESTORE ? task_source(b->state, q, task->kind) : q;
     if (!permits(b, task->credential, from->name, ROLE_ADMIN, ACCESS_MANAGE))
