@@ -21,6 +21,7 @@
 #include "queue/record/early_layout.h"
 #include "queue/record/record_check.h"
 #include "queue/record/record_codec.h"
+#include "queue/stats_extremes.h"
 #include "queue/task.h"
 #include "queue/tenant/access.h"
 #include "queue/topic/subscription.h"
@@ -538,7 +539,7 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
         CODE_WITH(c, drops_put, drops_get, &record->ledger.drops);
         CODE_U8(c, record->ledger.is_imported);
         CODE_U64(c, record->ledger.failed);
-        CODE_SINCE(c, 2, CODE_U64, record->ledger.lost_consumers);
+        CODE_SINCE(c, STATS_EXTREMES_SINCE, CODE_U64, record->ledger.lost_consumers);
         return ST_OK;
     case RECORD_PRODUCER_SET:
         code_producer(c, &record->producer);
@@ -553,7 +554,7 @@ code_fields(struct record_codec c, size_t number_bytes, struct record *record)
         for (enum stats_count i = 0; i < STATS_COUNTS; i++)
             CODE_U64(c, record->stats.totals[i]);
         for (enum stats_level i = 0; i < STATS_LEVELS; i++)
-            CODE_SINCE(c, 2, CODE_U64, record->stats.swings[i]);
+            CODE_SINCE(c, STATS_EXTREMES_SINCE, CODE_U64, record->stats.swings[i]);
         return ST_OK;
     case RECORD_USAGE_ROW:
         code_row(c, &record->usage.at_secs, record->usage.columns, USAGE_COLUMNS);

@@ -177,14 +177,6 @@ bins_find_open(const struct state *s, const struct bin_key *key, uint64_t now_ms
 }
 
 bool
-bin_is_superseded(const struct queue *bin)
-{
-    const struct tree_node *newer = tree_prev(&bin->in_names);
-    const struct bin_key key = key_of(bin);
-    return newer != NULL && compare_with_key(&key, newer) == 0;
-}
-
-bool
 bin_is_full(const struct queue *bin, uint64_t cost_bytes)
 {
     return bin->bin->cause < TRASH_PURGED &&

@@ -118,9 +118,6 @@ struct queue *trash_purge_bin(const struct queue *q, bool is_dead, uint64_t now_
 /* Returns true if a message with this memory cost would exceed BIN_RULE_MAX_BYTES. */
 bool bin_is_full(const struct queue *bin, uint64_t cost_bytes);
 
-/* Returns true if a newer bin has the same source and cause. */
-bool bin_is_superseded(const struct queue *bin);
-
 /* Returns how many messages belong in the bin, but were deleted because of a bound. */
 static inline uint64_t
 bin_missed(const struct queue *bin)
