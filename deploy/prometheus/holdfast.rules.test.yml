@@ -4,6 +4,36 @@ rule_files:
 evaluation_interval: 15s
 
 tests:
+  - name: a standby that is down raises only its own alert, which becomes critical after an hour
+    interval: 1m
+    input_series:
+      - {series: 'up{job="holdfast", instance="node4"}', values: 1 0x70}
+      - {series: 'holdfast_standby{instance="node4"}', values: 1 stale}
+      - {series: 'holdfast_serving{instance="node1"}', values: 1x70}
+      - {series: 'holdfast_raft_peer_up{instance="node1", peer="4"}', values: 1 0x70}
+      - {series: 'holdfast_raft_peer_lag_entries{instance="node1", peer="4"}', values: 0+20000x70}
+      - {series: 'holdfast_standby_lag_seconds{instance="node1", peer="4"}', values: 0 0+60x70}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 1m, exp_samples: []}
+      - expr: count by (alertname, severity) (ALERTS)
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="HoldfastStandbyBehind", severity="warning"}', value: 1}]
+      - expr: count by (alertname, severity) (ALERTS)
+        eval_time: 65m
+        exp_samples: [{labels: '{alertname="HoldfastStandbyBehind", severity="critical"}', value: 1}]
+
+  - name: a standby that is cut off raises no alert about readiness, files or the voters
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_serving{instance="node1"}', values: 1x70}
+      - {series: 'holdfast_standby{instance="node4"}', values: 1x70}
+      - {series: 'holdfast_ready{instance="node4"}', values: 0x70}
+      - {series: 'holdfast_raft_peer_up{instance="node4", peer="1"}', values: 0x70}
+      - {series: 'holdfast_backlog_missing_segments{instance="node4"}', values: 5x70}
+      - {series: 'holdfast_archive_missing_segments{instance="node4"}', values: 5x70}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 65m, exp_samples: []}
+
   - name: a certificate raises an alert in its last 14 days, but only in the last quarter of its lifetime
     interval: 1m
     input_series:

@@ -14,7 +14,7 @@ groups:
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#there-is-no-leader
 
       - alert: HoldfastNodeDown
-        expr: up{job="holdfast"} == 0
+        expr: up{job="holdfast"} == 0 unless on (instance) last_over_time(holdfast_standby[7d]) == 1
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -23,7 +23,7 @@ groups:
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#a-node-is-down-or-not-ready
 
       - alert: HoldfastPeerUnreachable
-        expr: min by (peer) (holdfast_raft_peer_up) == 0
+        expr: min by (peer) (holdfast_raft_peer_up unless on (instance) holdfast_standby == 1) == 0 unless on (peer) holdfast_standby_lag_seconds
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -32,7 +32,7 @@ groups:
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#a-peer-is-unreachable
 
       - alert: HoldfastNotReady
-        expr: holdfast_ready == 0
+        expr: holdfast_ready == 0 unless on (instance) holdfast_standby == 1
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -49,13 +49,30 @@ groups:
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#the-leader-changes-often-or-a-follower-lags
 
       - alert: HoldfastFollowerLags
-        expr: max by (peer) (holdfast_raft_peer_lag_entries) > 10000
+        expr: max by (peer) (holdfast_raft_peer_lag_entries) > 10000 unless on (peer) holdfast_standby_lag_seconds
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: Node {{ $labels.peer }} is {{ $value }} entries behind
           description: The node cannot become leader or help to commit new entries. Its disk or network is too slow, or it is loading a snapshot.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#the-leader-changes-often-or-a-follower-lags
+
+      # This alert replaces the ones above for a standby. The ranges keep it firing during a failover.
+      - alert: HoldfastStandbyBehind
+        expr: max by (peer) (max_over_time(holdfast_standby_lag_seconds[1m])) >= 60 < 3600
+        labels: {severity: warning}
+        annotations:
+          summary: Standby {{ $labels.peer }} is {{ $value | humanizeDuration }} behind
+          description: A loss of the voters' site would now lose the changes of that time. See holdfastctl problems.
+          runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#a-standby-is-behind
+
+      - alert: HoldfastStandbyBehind
+        expr: max by (peer) (max_over_time(holdfast_standby_lag_seconds[1m])) >= 3600 or on () sum(max_over_time(holdfast_problems{kind="standby-behind", severity="critical"}[1m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: A standby is more than an hour behind, or has lost its complete copy
+          description: A loss of the voters' site would now lose messages. See holdfastctl problems.
+          runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#a-standby-is-behind
 
       - alert: HoldfastStateMismatch
         expr: increase(holdfast_raft_hash_mismatches_total[1h]) > 0
@@ -133,7 +150,7 @@ groups:
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#a-backlog-segment-is-unreadable
 
       - alert: HoldfastBacklogIncomplete
-        expr: holdfast_backlog_missing_segments > 0
+        expr: holdfast_backlog_missing_segments > 0 unless on (instance) holdfast_standby == 1
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -151,7 +168,7 @@ groups:
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#an-archive-segment-is-lost
 
       - alert: HoldfastArchiveIncomplete
-        expr: holdfast_archive_missing_segments > 0
+        expr: holdfast_archive_missing_segments > 0 unless on (instance) holdfast_standby == 1
         for: 1h
         labels: {severity: warning}
         annotations:

@@ -26,6 +26,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/now.c src/base/now.h \
 	src/base/recent_min.h \
 	src/base/reserved_name.h \
+	src/base/standby_lag.h \
 	src/base/status.c src/base/status.h \
 	src/base/text_file.c src/base/text_file.h \
 	src/base/process/thread.c src/base/process/thread.h \

@@ -2,7 +2,7 @@
 // The overview has nodes only if the access key may see all queues.
 import { connection, isContradicted, isOutdated } from "./connection.js";
 import { h } from "./dom.js";
-import { DAY, SECOND, count, duration, number, rate, route, size } from "./format.js";
+import { DAY, MINUTE, SECOND, count, duration, number, rate, route, size } from "./format.js";
 import { pager } from "./pager.js";
 import { amount, head, mark, queueLink, section, table } from "./parts.js";
 import { advice } from "./problems.js";
@@ -16,7 +16,9 @@ const PROTOCOLS = {
 };
 const LIST = new Intl.ListFormat("en-GB");
 
-const isDown = (node) => node.role === "unreachable";
+const isStandby = (node) => node.standby_lag_ms != null;
+// The problem standby-behind covers a standby.
+const isDown = (node) => node.role === "unreachable" && !isStandby(node);
 const withoutPort = ({ address }) => address.replace(/:\d+$/, "");
 
 /** Returns a node's host. It includes the port if another node has the same host. */
@@ -29,15 +31,24 @@ function hostOf(node) {
 
 function role(node) {
   // Without a leader, the server does not know the roles of the other nodes.
-  const name = node.role === "unknown" ? "connected" : node.role;
+  const state = node.role === "unknown" ? "connected" : node.role;
+  const name = isStandby(node) && state !== "standby" ? `standby, ${state}` : state;
   return h("span", { class: isDown(node) && "critical" }, isOutdated() ? `was ${name}` : name);
 }
 
 const nodeMark = (node) => mark(isDown(node) ? "critical" : node.severity);
 const nodeLink = ({ id }) => h("a", { href: route("nodes", id) }, h("b", `Node ${id}`));
 
+function standbyCopy({ standby_lag_ms: lag, complete_as_of_ms: asOf, complete }) {
+  if (!asOf) return h("span.warn", "No complete copy");
+  const behind = `${lag < 10 * SECOND ? `${(lag / SECOND).toFixed(1)} s` : duration(lag)} behind`;
+  return h("span", { class: lag >= MINUTE && "warn" }, `${complete ? "Complete" : "Catching up"}, ${behind}`);
+}
+
 /** Describes how current the node's copy of the data is. Returns null if that is unknown. */
-function replication({ lag_ms: lag }) {
+function replication(node) {
+  const { lag_ms: lag } = node;
+  if (isStandby(node) && !isOutdated()) return standbyCopy(node);
   if (lag == null || isOutdated()) return null;
   return lag >= 2 * SECOND ? h("span.warn", `${duration(lag)} behind the leader`) : "In sync";
 }

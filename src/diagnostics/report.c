@@ -208,6 +208,12 @@ report_nodes(struct report *r)
             json_put_u64(w, "lag_entries", n->lag_entries);
             json_put_u64(w, "lag_ms", n->lag_ms);
         }
+        if (n->is_standby) {
+            json_put_bool(w, "complete", n->standby.is_complete);
+            if (n->standby.as_of_ms != 0)
+                json_put_u64(w, "complete_as_of_ms", n->standby.as_of_ms);
+            json_put_u64(w, "standby_lag_ms", n->standby.lag_ms);
+        }
         if (n->health[HEALTH_DISK_BYTES] != 0) {
             json_put_u64(w, "disk_bytes", n->health[HEALTH_DISK_BYTES]);
             json_put_u64(w, "disk_free_bytes", n->health[HEALTH_DISK_FREE_BYTES]);

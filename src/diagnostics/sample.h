@@ -5,6 +5,7 @@
 
 #include "base/history_id.h"
 #include "base/link_fault.h"
+#include "base/standby_lag.h"
 #include "broker/broker.h"
 #include "broker/core/failures.h"
 
@@ -219,6 +220,8 @@ struct node_sample {
     uint64_t down_ms;      /* How long the node has been unreachable, as far as that is known. */
     uint64_t lag_entries;  /* Only the leader knows lag_entries and lag_ms. */
     uint64_t lag_ms;
+    bool is_standby;
+    struct standby_lag standby;
     uint64_t health[HEALTH_COUNT]; /* All zero if the node has not reported. */
     struct loss_sample loss;
     struct link_fault fault; /* Why the observing node has no direct link to it. */

@@ -148,6 +148,7 @@ struct metrics {
     } iteration;
     struct commit_watch watch;
     struct rlog_members members;
+    uint64_t standby_lag_ms[RLOG_MEMBERS_MAX]; /* Indexed like `members`. */
     bool accepts_clients;
     bool awaits_definitions;
     bool is_stopping;

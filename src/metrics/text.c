@@ -716,11 +716,31 @@ put_peers(struct prom *p, const struct rlog_status *log)
 }
 
 static void
+put_standbys(struct prom *p, const struct metrics *m)
+{
+    const struct rlog_member *members = m->members.members;
+    bool is_standby = false;
+    prom_family(p, "holdfast_standby_lag_seconds", PROM_GAUGE,
+                "Age of the oldest committed entry that the standby's newest complete copy lacks, "
+                "or the length of its outage. Reported only by the leader.");
+    for (uint32_t i = 0; i < m->members.count; i++) {
+        is_standby = is_standby || (!members[i].is_voter && members[i].id == m->node_id);
+        if (members[i].is_voter || !m->replica.is_serving)
+            continue;
+        prom_begin(p);
+        prom_label_u64(p, "peer", members[i].id);
+        prom_seconds_of_ms(p, m->standby_lag_ms[i]);
+    }
+    prom_single(p, "holdfast_standby", PROM_GAUGE, "1 if this node is a standby.", is_standby);
+}
+
+static void
 put_raft(struct prom *p, const struct metrics *m)
 {
     put_role(p, m);
     put_indexes(p, &m->replica.log);
     put_peers(p, &m->replica.log);
+    put_standbys(p, m);
     prom_single(p, "holdfast_raft_leader_changes_total", PROM_COUNTER,
                 "Leader changes that this node has observed.", m->watch.leader_changes_total);
     prom_single(p, "holdfast_raft_verified_index", PROM_GAUGE,

@@ -15,6 +15,7 @@
 #include "node/parts.h"
 #include "queue/message/dedup.h"
 #include "replica/clock.h"
+#include "replica/standby_lag.h"
 #include "replica/storage.h"
 
 #include <limits.h>
@@ -181,7 +182,8 @@ watch_peers(struct node *n, uint64_t now_ms)
     node_members(n, &members);
     for (uint32_t i = 0; i < members.count; i++) {
         uint64_t id = members.members[i].id;
-        if (id != n->config->node_id && cluster_peer(n->cluster, id, &link) == ST_OK &&
+        if (id != n->config->node_id && members.members[i].is_voter &&
+            cluster_peer(n->cluster, id, &link) == ST_OK &&
             (!link.is_connected || link.is_relayed || link.is_silent))
             down[count++] = (struct down_peer){id, down_ms(r, id, now_ms)};
     }
@@ -443,6 +445,8 @@ scan_cluster(struct node *n, const struct replica_status *status, uint64_t now_m
         struct node_sample *f = &c.nodes[i];
         f->id = members.members[i].id;
         f->is_voter = members.members[i].is_voter;
+        f->is_standby = !f->is_voter;
+        f->standby = standby_lag_of(n->replica, f->id);
         memcpy(f->address, members.members[i].address, sizeof f->address);
         if (f->id == c.node) {
             memcpy(c.history.address, f->address, sizeof c.history.address);

@@ -13,6 +13,7 @@
 #include "node/node.h"
 #include "queue/backlog/backlog.h"
 #include "queue/trash/trash.h"
+#include "replica/standby_lag.h"
 #include "replica/storage.h"
 
 #include <inttypes.h>
@@ -150,6 +151,8 @@ metrics_collect(struct node *n, struct metrics *m)
     m->watch = n->watch;
     m->log_dropped = log_relay_dropped();
     rlog_get_members(replica_rlog(n->replica), &m->members);
+    for (uint32_t i = 0; i < m->members.count; i++)
+        m->standby_lag_ms[i] = standby_lag_of(n->replica, m->members.members[i].id).lag_ms;
     m->client_certificate = net_certificate_validity(n->net);
     m->cluster_certificate = cluster_certificate_validity(n->cluster);
     for (unsigned code = FAILURE_FIRST; code < FAILURE_END; code++)

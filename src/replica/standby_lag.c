@@ -37,7 +37,11 @@ standby_lag_of(const struct replica *r, uint64_t id)
     uint64_t from_ms = s->current_ms != 0 ? s->current_ms : s->since_ms;
     if (!is_reachable)
         from_ms = min_u64(from_ms, s->heard_ms != 0 ? s->heard_ms : s->since_ms);
-    bool lacks_nothing = is_reachable && s->index != 0 && s->index >= r->last_applied;
+    /* A standby itself relies on the leader's latest confirmation. */
+    bool is_current = id != r->id
+                          ? s->index >= r->last_applied
+                          : s->current_ms > s->as_of_ms && time_ms(r) < s->current_ms + FRESH_MS;
+    bool lacks_nothing = is_reachable && s->index != 0 && is_current;
     return (struct standby_lag){
         .is_reachable = is_reachable,
         .is_complete = s->index != 0,

@@ -21,23 +21,13 @@
 #ifndef HF_REPLICA_STANDBY_LAG_H
 #define HF_REPLICA_STANDBY_LAG_H
 
+#include "base/standby_lag.h"
 #include "raft/rlog.h"
 
 #define STANDBY_FRAME         74
 #define STANDBY_FRAME_VERSION 3 /* A format version. */
 
 struct replica;
-
-struct standby_lag {
-    bool is_reachable; /* If false, the copy is described as the standby last reported it. */
-    bool is_complete;  /* True if the standby's current state is complete. */
-    uint64_t index;    /* The last entry of that state, or 0 if it is not complete. */
-    /* The cluster time of the newest complete copy, which may be a kept one. It is 0 if none is known. */
-    uint64_t as_of_ms;
-    bool has_lost_copy; /* True if the standby has had a complete copy, and now has none. */
-    /* A standby that has never been complete lags since it was added. */
-    uint64_t lag_ms;
-};
 
 /* Returns the lag of a standby, which may be this node. Returns zeros for any other id. The result is
  * exact only on the serving leader. */

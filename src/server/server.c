@@ -116,7 +116,8 @@ event_cb(void *ctx, const char *event, const char *fields)
     if (strcmp(event, "archive.trimmed") == 0)
         log_limited(LOG_WARN, event, "%s", fields);
     else if (strcmp(event, "clock.skewed") == 0 || strcmp(event, "clock.slowed") == 0 ||
-             strcmp(event, "clock.stepped") == 0 || strcmp(event, "snapshot.incomplete") == 0)
+             strcmp(event, "clock.stepped") == 0 || strcmp(event, "snapshot.incomplete") == 0 ||
+             strcmp(event, "standby.no_space") == 0)
         log_event(LOG_WARN, event, "%s", fields);
     else
         log_event(strcmp(event, "state.hash_mismatch") == 0 ? LOG_ERROR : LOG_INFO, event, "%s",

@@ -6,12 +6,15 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "base/text/calendar.h"
 #include "base/text/plural.h"
 #include "base/version.h"
 #include "broker/core/audit.h"
 #include "node/members.h"
 #include "queue/ops.h"
 #include "raft/members.h"
+#include "replica/standby.h"
+#include "store/disk/complete_dir.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -50,6 +53,26 @@ put_disk(struct json_writer *w, struct node *n, const struct rlog_status *s)
     json_put_bool(w, "has_disk_space", s->has_capacity);
 }
 
+/* Writes the fields of a standby's copies, and the end of its line of text. */
+static void
+put_copy(struct json_writer *w, const struct node *n, struct bytes *text)
+{
+    const struct standby_copy copy = standby_own_copy(n->replica);
+    char name[COMPLETE_DIR_NAME_BYTES];
+    json_put_bool(w, "complete", copy.is_complete);
+    if (copy.as_of_ms != 0)
+        json_put_u64(w, "complete_as_of_ms", copy.as_of_ms);
+    bytes_put_text(text,
+                   copy.is_complete ? ", standby, complete as of " : ", standby, not complete");
+    if (copy.is_complete)
+        calendar_put(text, copy.as_of_ms);
+    if (copy.kept_ms == 0)
+        return;
+    complete_dir_name(copy.kept_ms, name);
+    json_put_string(w, "kept_copy", name);
+    bytes_printf(text, ", keeps %s", name);
+}
+
 void
 handle_cluster_status(struct command *command)
 {
@@ -83,7 +106,6 @@ handle_cluster_status(struct command *command)
     json_put_string(&w, "version", version_text());
     json_put_u64(&w, "started_ms", n->started_ms);
     put_peers(&w, &s.log);
-    json_object_end(&w);
     bytes_printf(&command->text, "node %llu: %s, term %llu, leader ",
                  (unsigned long long)n->config->node_id, rlog_role_name(s.log.role),
                  (unsigned long long)s.log.term);
@@ -100,6 +122,9 @@ handle_cluster_status(struct command *command)
                                        : "",
                  s.is_fenced ? ", fenced" : "", s.log.is_full ? ", disk full" : "",
                  s.log.is_slow ? ", disk slow" : "");
+    if (rlog_is_standby(replica_rlog(n->replica)))
+        put_copy(&w, n, &command->text);
+    json_object_end(&w);
     command_done(command);
 }
 
