@@ -87,6 +87,34 @@ find_growing(const struct report *r, struct problem_subject *of)
     }
 }
 
+static bool
+is_same(const struct bytes *a, const struct bytes *b)
+{
+    return slice_equal(slice_of(a->data, a->size), slice_of(b->data, b->size));
+}
+
+static void
+put_problem_members(struct json_writer *w,
+                    const struct problems *p,
+                    enum problem_kind kind,
+                    const struct queue *q,
+                    const struct node_sample *node,
+                    const struct problem_text *s)
+{
+    json_put_string(w, "kind", problem_kind_name(kind));
+    put_severity(w, p->severity[kind]);
+    if (q != NULL)
+        json_put_string(w, "queue", q->name);
+    if (q != NULL && declared_is_temporary(q))
+        json_put_bool(w, "temporary", true);
+    if (node != NULL)
+        json_put_u64(w, "node", node->id);
+    json_put_u64(w, "since_ms", p->since_ms[kind % PROBLEM_SLOTS]);
+    json_put_text(w, "text", slice_of(s->text.data, s->text.size));
+    json_put_text(w, "cause", slice_of(s->cause.data, s->cause.size));
+    json_put_text(w, "next", slice_of(s->next.data, s->next.size));
+}
+
 /* Writes a problem, unless it has ended during the survey. */
 static void
 put_problem(struct report *r, const struct ranked *ranked, struct bytes *text)
@@ -119,18 +147,19 @@ put_problem(struct report *r, const struct ranked *ranked, struct bytes *text)
         find_growing(r, &of);
     problem_text_init(&s, kind, &of);
     json_object_begin(w, NULL);
-    json_put_string(w, "kind", problem_kind_name(kind));
-    put_severity(w, p->severity[kind]);
-    if (q != NULL)
-        json_put_string(w, "queue", q->name);
-    if (q != NULL && declared_is_temporary(q))
-        json_put_bool(w, "temporary", true);
-    if (of.node != NULL)
-        json_put_u64(w, "node", of.node->id);
-    json_put_u64(w, "since_ms", p->since_ms[kind % PROBLEM_SLOTS]);
-    json_put_text(w, "text", slice_of(s.text.data, s.text.size));
-    json_put_text(w, "cause", slice_of(s.cause.data, s.cause.size));
-    json_put_text(w, "next", slice_of(s.next.data, s.next.size));
+    put_problem_members(w, p, kind, q, of.node, &s);
+    if (of.readable != NULL) {
+        struct problem_text redacted;
+        of.readable = NULL;
+        problem_text_init(&redacted, kind, &of);
+        if (!is_same(&s.text, &redacted.text) || !is_same(&s.cause, &redacted.cause) ||
+            !is_same(&s.next, &redacted.next)) {
+            json_object_begin(w, "redacted");
+            put_problem_members(w, p, kind, q, of.node, &redacted);
+            json_object_end(w);
+        }
+        problem_text_fini(&redacted);
+    }
     json_object_end(w);
     if (text != NULL) {
         bytes_printf(text, "%s%-8s  ", text->size > 0 ? "\n\n" : "",

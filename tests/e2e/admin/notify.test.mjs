@@ -252,17 +252,19 @@ describe("one node", () => {
     assert.equal((await hook.take(/replay finished/)).events[0].details.state, "finished");
   });
 
-  test("a failure reason injects nothing, and a body is never sent", async () => {
+  test("neither a failure reason nor a body is sent, also with a key that may read them", async () => {
     const [mail, hook] = [await mailServer(), await webhook()];
-    const env = { ...mail.env, ...hook.env, HOLDFAST_ACCESS_KEY: createKey("reader", "evil:inspect") };
-    await watch(env, ["--grace", "2", "--send", "warnings"]);
+    const args = ["--grace", "2", "--send", "warnings"];
+    await watch({ ...mail.env, HOLDFAST_ACCESS_KEY: createKey("reader", "evil:inspect") }, args);
+    const keyless = { HOLDFAST_ADMIN_URL: "", HOLDFAST_ACCESS_KEY: "", HOLDFAST_CA: "" };
+    await watch({ ...hook.env, ...keyless }, [...args, "--socket", cluster.info.nodes[0].socket]);
     deadLetter("evil", "é\r\n.\r\nBcc: x@y ``` <!here> @all &lt;");
     const { headers, text } = await mail.take(/WARNING Queue evil: dead letters/);
-    assert.match(text, /^1 dead letter: .é.*Bcc: x@y/m);
+    assert.match(ctl("problems").problems.find(({ queue }) => queue === "evil").text, /é.*Bcc: x@y/);
     assert.equal(headers.Bcc, undefined);
-    const post = await hook.take(/Bcc/);
+    const post = await hook.take(/Queue evil: dead letters/);
     assert.match(post.text, /^```\n[^`<>@&]*```\nhttps:\S*$/);
-    assert.doesNotMatch(text + JSON.stringify(post), /the-secret-body|new dead letter/);
+    assert.doesNotMatch(text + JSON.stringify(post), /the-secret-body|Bcc|new dead letter/);
   });
 
   test("a key sees only its own queues", async () => {
