@@ -608,6 +608,8 @@ handle_queue_explain(struct command *command)
         }
     }
     json_array_end(&w);
+    command_put_without_effect(&w, q);
+    command_describe_without_effect(&command->text, "\n\n", q);
     json_object_end(&w);
     command_reply_query(command);
 }

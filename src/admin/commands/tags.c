@@ -54,7 +54,18 @@ put_entries(struct json_writer *w,
 static bool
 has_attribute(const struct queue *q, const char *name)
 {
-    return metadata_attribute(metadata_slice(q->metadata), name).size > 0;
+    struct slice value = metadata_attribute(metadata_slice(q->metadata), name);
+    return value.size > 0 && !slice_equal_text(value, "false");
+}
+
+void
+command_put_without_effect(struct json_writer *w, const struct queue *q)
+{
+    json_array_begin(w, "attributes_without_effect");
+    for (size_t i = 0; i < WITHOUT_EFFECT_COUNT; i++)
+        if (has_attribute(q, without_effect[i]))
+            json_put_string(w, NULL, without_effect[i]);
+    json_array_end(w);
 }
 
 void
@@ -63,11 +74,7 @@ command_put_metadata(struct json_writer *w, const struct queue *q)
     declared_put(w, q);
     put_entries(w, "tags", q, METADATA_TAG);
     put_entries(w, "attributes", q, METADATA_ATTRIBUTE);
-    json_array_begin(w, "attributes_without_effect");
-    for (size_t i = 0; i < WITHOUT_EFFECT_COUNT; i++)
-        if (has_attribute(q, without_effect[i]))
-            json_put_string(w, NULL, without_effect[i]);
-    json_array_end(w);
+    command_put_without_effect(w, q);
 }
 
 /* Appends the start of a UTF-8 value, with a space for each control character. */
@@ -87,7 +94,6 @@ command_describe_metadata(struct command *command, const struct queue *q)
     struct bytes *text = &command->text;
     struct reader r = reader_of(metadata_slice(q->metadata));
     struct metadata_entry entry;
-    unsigned count = 0;
     while (metadata_next(&r, &entry)) {
         if (!is_shown(&entry))
             continue;
@@ -99,9 +105,16 @@ command_describe_metadata(struct command *command, const struct queue *q)
         else
             put_abbreviated(text, entry.value);
     }
+    command_describe_without_effect(text, "\n", q);
+}
+
+void
+command_describe_without_effect(struct bytes *text, const char *before, const struct queue *q)
+{
+    unsigned count = 0;
     for (size_t i = 0; i < WITHOUT_EFFECT_COUNT; i++)
         if (has_attribute(q, without_effect[i]))
-            bytes_printf(text, "%s%s", count++ == 0 ? "\n" : ", ", without_effect[i]);
+            bytes_printf(text, "%s%s", count++ == 0 ? before : ", ", without_effect[i]);
     if (count > 0)
         bytes_printf(text,
                      " %s stored but %s no effect: only access keys and passwords "

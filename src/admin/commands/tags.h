@@ -12,4 +12,10 @@ void command_put_metadata(struct json_writer *w, const struct queue *q);
  * no effect, a further line says so. Each line begins with a newline. */
 void command_describe_metadata(struct command *command, const struct queue *q);
 
+/* Writes the member "attributes_without_effect" of q. */
+void command_put_without_effect(struct json_writer *w, const struct queue *q);
+
+/* If q has attributes without an effect, appends `before` and a sentence that names them. */
+void command_describe_without_effect(struct bytes *text, const char *before, const struct queue *q);
+
 #endif

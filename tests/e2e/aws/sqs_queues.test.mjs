@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { after, before, test } from "node:test";
-import { Cluster, program } from "../lib/harness.mjs";
+import { Cluster, printed, program } from "../lib/harness.mjs";
 import { HttpConnection, elements, sqsRequest } from "../lib/sqs_smq.mjs";
 
 let cluster;
@@ -164,6 +164,10 @@ test("one kind of encryption replaces the other, and queue show says that neithe
   await set("secret", { SqsManagedSseEnabled: "True" });
   assert.deepEqual(await attributes("secret", ...names), { SqsManagedSseEnabled: "true" });
   assert.match(show("secret"), /^SqsManagedSseEnabled is stored but has no effect/m);
+  const explain = () => printed("queue", "explain", "secret", "--socket", cluster.info.nodes[0].socket);
+  assert.match(explain(), /^SqsManagedSseEnabled is stored .* does not encrypt/m);
+  await set("secret", { SqsManagedSseEnabled: "false" });
+  assert.doesNotMatch(explain(), /encrypt/);
 });
 
 test("AddPermission and RemovePermission edit the policy", async () => {
