@@ -2,6 +2,7 @@
  * problem. The texts of queues are in problem_text_queue.c. */
 #include "diagnostics/problem_text.h"
 
+#include "base/text/calendar.h"
 #include "base/text/plural.h"
 #include "broker/tenant/quota.h"
 #include "diagnostics/forecast.h"
@@ -97,6 +98,22 @@ needs_empty_voters(const struct cluster_sample *c)
     return c->voters_connected >= majority(c) && c->voters_connected < majority(c) + empty;
 }
 
+/* Completes the text of no-leader and returns true if the observing node is a standby. */
+static bool
+advise_standby(struct problem_text *s, const struct cluster_sample *c)
+{
+    const struct node_sample *n = c->nodes;
+    while (n < c->nodes + c->node_count && n->id != c->node)
+        n++;
+    if (n == c->nodes + c->node_count || !n->is_standby)
+        return false;
+    bytes_printf(&s->cause, "It is a standby, and can reach %u of %s.", c->voters_connected,
+                 phrase_counted(c->voters, "voting node").text);
+    bytes_put_text(&s->next, "Check the voters and the link to their site. If that site is "
+                             "lost, run 'holdfastctl cluster recover' on this node.");
+    return true;
+}
+
 static void
 no_leader(struct problem_text *s, const struct problem_subject *of)
 {
@@ -127,6 +144,8 @@ no_leader(struct problem_text *s, const struct problem_subject *of)
         bytes_put_text(&s->next, explain_wait(h[HEALTH_WAIT], h[HEALTH_WAIT_PEER], &s->cause));
         return;
     }
+    if (advise_standby(s, c))
+        return;
     bytes_printf(&s->cause, "It can reach %u of %s, including itself. A quorum is %u.",
                  c->voters_connected, phrase_counted(c->voters, "voting node").text, majority(c));
     if (needs_empty_voters(c)) {
@@ -461,6 +480,47 @@ node_behind(struct problem_text *s, const struct problem_subject *of)
 }
 
 static void
+standby_behind(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct standby_lag *lag = &of->node->standby;
+    const uint64_t *h = of->node->health;
+    if (lag->has_lost_copy)
+        bytes_put_text(&s->text, "The standby no longer has a complete copy.");
+    else if (lag->as_of_ms == 0)
+        bytes_printf(&s->text, "The standby has reported no complete copy for %s.",
+                     phrase_duration(lag->lag_ms).text);
+    else
+        bytes_printf(&s->text, "The standby is %s behind.", phrase_duration(lag->lag_ms).text);
+    if (lag->as_of_ms != 0) {
+        bytes_put_text(&s->text, " Its newest complete copy is as of ");
+        calendar_put(&s->text, lag->as_of_ms);
+        bytes_put_u8(&s->text, '.');
+    }
+    if (!of->node->is_connected) {
+        explain_link(s, of);
+        bytes_printf(&s->next,
+                     " If it is permanently lost, run 'holdfastctl cluster remove %" PRIu64 "'.",
+                     of->node->id);
+    } else if (!of->cluster->is_serving) {
+        bytes_put_text(&s->cause, "It can catch up only with a leader.");
+        bytes_put_text(&s->next, "Follow the advice of the problem no-leader.");
+    } else if (h[HEALTH_DISK_FULL] != 0 || lag->has_lost_copy) {
+        bytes_put_text(&s->cause, h[HEALTH_DISK_FULL] != 0
+                                      ? "Its disk is full."
+                                      : "Its disk could not hold two copies during a catch-up, or "
+                                        "it has lost files.");
+        bytes_put_text(&s->next, "Make sure that its disk can hold twice the data of a voter. The "
+                                 "standby then catches up by itself.");
+    } else {
+        bytes_put_text(&s->cause, lag->is_complete ? "Its disk or its link is too slow."
+                                                   : "It is fetching the log or files.");
+        bytes_put_text(&s->next, "If the lag keeps growing, check its disk and the link's rate. "
+                                 "'holdfastctl backlog status' and 'holdfastctl archive status' "
+                                 "count the files that it lacks.");
+    }
+}
+
+static void
 no_inodes(struct problem_text *s, const uint64_t *h)
 {
     bytes_printf(&s->text, "The file system has run out of inodes, with %s free.",
@@ -750,6 +810,7 @@ problem_text_init(struct problem_text *s, enum problem_kind kind, const struct p
         [PROBLEM_OTHER_HISTORY] = other_history,
         [PROBLEM_NODE_COPY] = node_copy,
         [PROBLEM_NODE_BEHIND] = node_behind,
+        [PROBLEM_STANDBY_BEHIND] = standby_behind,
         [PROBLEM_DISK_FULL] = disk_full,
         [PROBLEM_DISK_FILLING] = disk_filling,
         [PROBLEM_DISK_LOW] = disk_low,

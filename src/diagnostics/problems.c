@@ -13,6 +13,8 @@
 
 #define DAY_MS                     (24 * HOUR_MS)
 #define NODE_LAG_MS                5000
+#define STANDBY_WARN_MS            MINUTE_MS
+#define STANDBY_CRITICAL_MS        HOUR_MS
 #define MANY_CRASHES               3
 #define DISK_LOW_PERCENT           10
 #define FILLING_WARN_MS            DAY_MS
@@ -214,12 +216,15 @@ problems_check_node(struct problems *p,
     if (down_since_ms + PROBLEM_DOWN_JITTER_MS < p->since_ms[PROBLEM_NODE_DOWN % PROBLEM_SLOTS])
         p->severity[PROBLEM_NODE_DOWN] = SEVERITY_NONE;
     set(p, PROBLEM_NODE_DOWN,
-        f->is_connected || f->has_other_history ? SEVERITY_NONE
-                                                : critical_if(f->is_voter, SEVERITY_WARN),
+        critical_if(f->is_voter && !f->is_connected && !f->has_other_history, SEVERITY_NONE),
         down_since_ms);
     set(p, PROBLEM_NODE_COPY, warn_if(f->copy_address[0] != '\0'), now_ms);
-    set(p, PROBLEM_NODE_BEHIND, warn_if(f->is_connected && f->lag_ms >= NODE_LAG_MS),
-        now_ms - f->lag_ms);
+    set(p, PROBLEM_NODE_BEHIND,
+        warn_if(!f->is_standby && f->is_connected && f->lag_ms >= NODE_LAG_MS), now_ms - f->lag_ms);
+    set(p, PROBLEM_STANDBY_BEHIND,
+        critical_if(f->standby.has_lost_copy || f->standby.lag_ms >= STANDBY_CRITICAL_MS,
+                    warn_if(f->standby.lag_ms >= STANDBY_WARN_MS)),
+        excess_u64(now_ms, f->standby.lag_ms));
     set(p, PROBLEM_NODE_CRASHING, critical_if(h[HEALTH_CRASHES] >= MANY_CRASHES, SEVERITY_NONE),
         now_ms);
     set(p, PROBLEM_DISK_FULL, critical_if(is_full, SEVERITY_NONE), now_ms);
@@ -240,8 +245,11 @@ problems_check_node(struct problems *p,
     set(p, PROBLEM_CERTIFICATE, certificate_severity(f, wall_ms), now_ms);
     set(p, PROBLEM_DEFINITIONS, warn_if(h[HEALTH_DEFINITIONS_FAILED] != 0), now_ms);
     set(p, PROBLEM_ARCHIVE,
-        critical_if(h[HEALTH_SEGMENTS_LOST] > 0, warn_if(h[HEALTH_SEGMENTS_MISSING] > 0)), now_ms);
-    set(p, PROBLEM_BACKLOG_MISSING, warn_if(h[HEALTH_BACKLOG_MISSING] > 0), now_ms);
+        critical_if(h[HEALTH_SEGMENTS_LOST] > 0,
+                    warn_if(!f->is_standby && h[HEALTH_SEGMENTS_MISSING] > 0)),
+        now_ms);
+    set(p, PROBLEM_BACKLOG_MISSING, warn_if(!f->is_standby && h[HEALTH_BACKLOG_MISSING] > 0),
+        now_ms);
 }
 
 static bool

@@ -33,6 +33,7 @@
     X(PROBLEM_NODE_EMPTY, "node-empty") \
     X(PROBLEM_NODE_COPY, "node-copy") \
     X(PROBLEM_NODE_BEHIND, "node-behind") \
+    X(PROBLEM_STANDBY_BEHIND, "standby-behind") \
     X(PROBLEM_NODE_CRASHING, "node-crashing") \
     X(PROBLEM_DISK_FULL, "disk-full") \
     X(PROBLEM_DISK_FILLING, "disk-filling") \

@@ -18,13 +18,21 @@ standby_is_self(const struct replica *r)
     return r->time.voter_count > 0 && r->phase == PHASE_FOLLOWING;
 }
 
+/* Returns the time of the last entry in the data directory that is known to be there. */
+static uint64_t
+current_ms(const struct replica *r)
+{
+    return max_u64(r->standby.opened_ms, r->state->timestamp_ms);
+}
+
 struct standby_copy
 standby_own_copy(const struct replica *r)
 {
     const struct standby *s = &r->standby;
+    bool is_complete = s->is_complete && s->is_marked;
     return (struct standby_copy){
-        .is_complete = s->is_complete,
-        .as_of_ms = s->is_complete ? max_u64(s->opened_ms, r->state->timestamp_ms) : s->kept_ms,
+        .is_complete = is_complete,
+        .as_of_ms = is_complete ? current_ms(r) : s->kept_ms,
         .kept_ms = s->kept_ms,
     };
 }
@@ -56,7 +64,7 @@ standby_open(struct replica *r, const struct keeper *keeper)
     if (s->is_marked)
         s->opened_ms = last_entry_ms(r);
     /* A quarantine leaves the mark, but no log. */
-    s->is_complete = s->is_marked && max_u64(s->opened_ms, r->state->timestamp_ms) != 0;
+    s->is_complete = s->is_marked && current_ms(r) != 0;
 }
 
 static void
@@ -146,7 +154,7 @@ keep(struct replica *r)
     if (log.stored_index == log.last_index) {
         snapshotter_cancel(&r->snapshotter, r->rlog);
         s->kept_index = log.last_index;
-        begin(r, KEEPER_KEEP, standby_own_copy(r).as_of_ms);
+        begin(r, KEEPER_KEEP, current_ms(r));
     }
     return false;
 }

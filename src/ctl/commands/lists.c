@@ -490,6 +490,30 @@ put_problems(const struct json_object *overview, struct bytes *out)
     json_object_fini(&problem);
 }
 
+/* Appends a line such as "node 4: standby, complete, 0.1 s behind" for each standby. */
+static void
+put_standbys(const struct json_object *overview, struct bytes *out)
+{
+    struct json_object node;
+    struct slice element;
+    struct slice rest = reply_array(overview, "nodes");
+    json_object_init(&node);
+    while (reply_next(&rest, &element)) {
+        if (!reply_parse(element, &node) || json_find(&node, "standby_lag_ms") == NULL)
+            continue;
+        const char *state = "has no complete copy";
+        if (slice_equal_text(reply_text(&node, "role"), "unreachable"))
+            state = "unreachable";
+        else if (reply_bool(&node, "complete"))
+            state = "complete";
+        else if (reply_u64(&node, "complete_as_of_ms") != 0)
+            state = "catching up";
+        bytes_printf(out, "node %" PRIu64 ": standby, %s, %.1f s behind\n", reply_u64(&node, "id"),
+                     state, (double)reply_u64(&node, "standby_lag_ms") / 1000);
+    }
+    json_object_fini(&node);
+}
+
 /* Appends a line with the age of the last good backup, if there is one or one is expected. */
 static void
 put_backup(const struct json_object *overview, struct bytes *out)
@@ -522,6 +546,7 @@ make_status(struct control_reply *a)
     struct slice history = reply_text(&a->fields, "history");
     if (history.size > 0)
         bytes_printf(&text, "history: %.*s\n", (int)history.size, (const char *)history.data);
+    put_standbys(&a->fields, &text);
     put_backup(&a->fields, &text);
     struct slice trash = reply_text(&a->fields, "trash_note");
     if (trash.size > 0)

@@ -314,10 +314,15 @@ observe_present(struct notices *s,
 static bool
 is_of_missing_node(const struct notices *s, const struct notice *n)
 {
-    char key[KEY_BYTES];
-    (void)snprintf(key, sizeof key, "node-down %" PRIu64, n->node);
-    const struct notice *down = find(s, (struct identity){RANK_CLUSTER_PROBLEM, key});
-    return down != NULL && down->poll == s->poll;
+    static const char *const kinds[] = {"node-down", "standby-behind"};
+    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+        char key[KEY_BYTES];
+        (void)snprintf(key, sizeof key, "%s %" PRIu64, kinds[i], n->node);
+        const struct notice *down = find(s, (struct identity){RANK_CLUSTER_PROBLEM, key});
+        if (down != NULL && down->poll == s->poll)
+            return true;
+    }
+    return false;
 }
 
 /* Returns true if the leader is too new to know whether the problem continues. */
