@@ -6,6 +6,23 @@
 #include <errno.h>
 #include <string.h>
 
+const char *
+text_file_skip_bom(const char *text)
+{
+    return strncmp(text, TEXT_FILE_BOM, strlen(TEXT_FILE_BOM)) == 0 ? text + strlen(TEXT_FILE_BOM)
+                                                                    : text;
+}
+
+bool
+text_file_has_inner_cr(struct slice text)
+{
+    const uint8_t *at = text.size > 0 ? memchr(text.data, '\r', text.size) : NULL;
+    for (; at != NULL && at + 1 < slice_end(text); at++)
+        if (at[0] == '\r' && at[1] != '\r' && at[1] != '\n')
+            return true;
+    return false;
+}
+
 bool
 text_file_trim_line(struct slice *line, bool is_first)
 {
@@ -44,11 +61,9 @@ text_file_read(const char *path, size_t max_bytes, struct bytes *out)
     int error = errno;
     enum status cleaned = text_file_clean(out);
     errno = error;
-    /* A CR that more text follows is meant as a line end, so a comment would hide that text. */
-    const char *at = (const char *)out->data;
-    for (; cleaned == ST_OK && (at = strchr(at, '\r')) != NULL; at++)
-        if (strcspn(at + 1, "\r\n") > 0)
-            cleaned = ST_CORRUPT;
+    /* A comment would hide the text after such a CR. */
+    if (cleaned == ST_OK && text_file_has_inner_cr(slice_of(out->data, out->size)))
+        cleaned = ST_CORRUPT;
     return read != ST_OK ? read : cleaned;
 }
 
@@ -56,7 +71,7 @@ const char *
 text_file_error(enum status status)
 {
     if (status == ST_CORRUPT)
-        return "the file has a CR without an LF: save the file with LF or CRLF line ends";
+        return "the file " TEXT_FILE_CR_RULE;
     return status == ST_INVALID ? "the file " TEXT_FILE_NUL_RULE
                                 : strerror(status == ST_RANGE ? EFBIG : errno);
 }

@@ -6,8 +6,15 @@
 #include "base/bytes.h"
 
 #define TEXT_FILE_BOM      "\xef\xbb\xbf"
-/* Completes "the file" or "the line". Text in UTF-16 has a NUL in each ASCII character. */
+/* These complete "the file" or "the line". Text in UTF-16 has a NUL in each ASCII character. */
 #define TEXT_FILE_NUL_RULE "contains a NUL byte: save the file as UTF-8"
+#define TEXT_FILE_CR_RULE  "has a CR without an LF: save the file with LF or CRLF line ends"
+
+/* Returns the text after its byte order mark, for an argument that a shell has read from a file. */
+const char *text_file_skip_bom(const char *text);
+
+/* Returns true if a CR stands inside a line. Such a CR is meant as a line end. */
+bool text_file_has_inner_cr(struct slice text);
 
 /* Removes the line break from *line, and the byte order mark if it is the first line. Returns false
  * if the line contains a NUL. */

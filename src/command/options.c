@@ -2,6 +2,7 @@
 #include "command/options.h"
 
 #include "base/text/nearest.h"
+#include "base/text_file.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -121,6 +122,8 @@ static bool
 set_value(struct options *o, const struct parameter *p, const char *text, char *error)
 {
     void *field = (char *)o + p->offset;
+    if (strcmp(p->value, "JSON") == 0)
+        text = text_file_skip_bom(text);
     if (!parameter_check(p, text, error))
         return false;
     if (p->type == TYPE_NUMBER)

@@ -11,6 +11,7 @@
 #include "base/text/plural.h"
 #include "base/text/printable.h"
 #include "base/text/text.h"
+#include "base/text_file.h"
 #include "broker/core/work.h"
 #include "broker/lifecycle/policies.h"
 #include "diagnostics/declared.h"
@@ -332,8 +333,8 @@ handle_policy_set(struct command *command)
                                     command->options.policy_priority, &definition};
     if (!require_admin(command, &f))
         return;
-    if (json_tree_parse(slice_from_text(command->args[2]), POLICY_DEFINITION_BYTES, &definition,
-                        &error) != ST_OK)
+    if (json_tree_parse(slice_from_text(text_file_skip_bom(command->args[2])),
+                        POLICY_DEFINITION_BYTES, &definition, &error) != ST_OK)
         command_fail(command, EXIT_USAGE, "the definition is not valid JSON: %s", error.text);
     else if (definition.type == JSON_OBJECT && definition.count == 0)
         command_fail(command, EXIT_USAGE, "the definition needs at least one key");

@@ -253,10 +253,14 @@ publish_line(struct pub *p, struct slice line)
     if (!has_break && line.size == 0)
         return CTL_DONE; /* An empty file may still have a byte order mark. */
     enum ctl_exit code = CTL_DONE;
-    if (has_nul || (!o->is_binary && !utf8_is_valid(line)))
+    bool has_cr = !o->is_binary && (text_file_has_inner_cr(line) ||
+                                    (!has_break && line.data[line.size - 1] == '\r'));
+    if (has_nul || has_cr || (!o->is_binary && !utf8_is_valid(line)))
         code = send_group(p); /* The lines before an invalid one are published. */
     if (code == CTL_DONE && has_nul)
         code = ctl_fail(o, CTL_USAGE, "the line " TEXT_FILE_NUL_RULE ", or use --binary");
+    if (code == CTL_DONE && has_cr)
+        code = ctl_fail(o, CTL_USAGE, "the line " TEXT_FILE_CR_RULE ", or use --binary");
     if (code == CTL_DONE)
         code = add_to_group(p, line);
     /* No line is sent behind one that may be too large for the queue. */

@@ -23,6 +23,9 @@ function write(content, name = `file-${++files}`) {
 
 const local = (args, options) => ctl(["--socket", node.socket, ...args], options);
 const remote = (args, options) => ctl(["--url", node.admin, "--ca", cluster.info.ca, ...args], options);
+const withKey = () => ({
+  env: { HOLDFAST_ACCESS_KEY: `${cluster.info.access_key.id}:${cluster.info.access_key.secret}` },
+});
 const logsIn = async (id, secret) => (await new Api(cluster, 1, { id, secret }).status("key/self")) === 200;
 const configured = (key) => new RegExp(`^${key} = (.*)`, "m").exec(config)[1];
 const openssl = (...args) => write(execFileSync("openssl", args));
@@ -265,4 +268,24 @@ test("errors name a boolean in place of yes, and JSON that is nested too deeply"
   const publisher = await cluster.publisher();
   assert.match((await publisher.ask({ body: deep })).reason, /32 levels of nesting/);
   publisher.drop();
+});
+
+test("JSON in an argument may begin with a byte order mark", () => {
+  const json = (value) => windows(JSON.stringify(value, null, 1));
+  succeeds(local(["policy", "set", "marked", "^marked$", json({ "max-length": 5 })]));
+  assert.match(succeeds(local(["policy", "list"])), /max-length\W+5/);
+  succeeds(local(["topic", "create", "marked"]));
+  succeeds(local(["subscription", "create", "red", "--topic", "marked", "--policy", json({ color: ["red"] })]));
+  for (const color of ["red", "blue"])
+    succeeds(remote(["pub", "--topic", "marked", "x", "--attributes", json({ color })], withKey()));
+  assert.equal(cluster.ctl(1, "queue", "show", "red").messages, 1);
+});
+
+test("pub refuses lines that end in only a CR, unless they are binary", () => {
+  succeeds(local(["queue", "create", "lines"]));
+  const pub = (input, ...args) => remote(["pub", "lines", "-", ...args], { input, ...withKey() });
+  for (const input of ["a\rb\r", "a\r", "first\r\na\rb\n"])
+    fails(pub(input), /the line has a CR without an LF.*--binary/);
+  succeeds(pub("a\rb\n", "--binary"));
+  assert.equal(cluster.ctl(1, "queue", "show", "lines").messages, 2);
 });
