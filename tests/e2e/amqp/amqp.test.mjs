@@ -77,6 +77,38 @@ for (const [name, valueOf] of [
   });
 }
 
+test("a modified outcome with x-opt-delivery-time delays the redelivery, and a deferral is refused", async () => {
+  const { connection, sender, receiver } = await links("modified");
+  const modify = async (link, delivery_failed, message_annotations) =>
+    (await link.receive()).delivery.modified({ delivery_failed, message_annotations });
+  const inAnHour = { "x-opt-delivery-time": new Date(Date.now() + 3600000) };
+  for (const body of ["failed", "postponed", "refused"]) await sender.send({ body });
+  for (const isFailed of [true, false]) await modify(receiver, isFailed, inAnHour);
+  await until(() => ctl("queue", "show", "modified").retrying === 2);
+  for (const [annotations, error] of [
+    [{ ...inAnHour, "x-opt-deferral-token": "order-1" }, /not-implemented.*Deferral/],
+    [{ "x-opt-delivery-time": "soon" }, /invalid-field.*x-opt-delivery-time/],
+  ]) {
+    const link = await connection.receiver("modified");
+    await modify(link, false, annotations);
+    await assert.rejects(
+      link.when("the end", () => false),
+      error,
+    );
+  }
+  ctl("msg", "promote", "--all", "--yes", "--queue", "modified");
+  const counts = {};
+  for (let i = 0; i < 3; i++) {
+    const message = await receiver.receive();
+    counts[message.body] = message.delivery_count ?? 0;
+  }
+  assert.deepEqual([counts.failed, counts.postponed, "refused" in counts], [1, 0, true]);
+  await assert.rejects(
+    connection.receiver("modified", { properties: { "rabbitmq:consumer-timeout": 1000 } }),
+    /not-implemented.*ack-timeout-secs/,
+  );
+});
+
 test("a message whose ttl has expired is not delivered", async () => {
   const { sender, receiver } = await links("ttl");
   await sender.send({ body: "short", ttl: 100 });
