@@ -118,8 +118,8 @@ uint64_t bins_adopter(struct sim *s, const struct model_segment *g, bool is_fina
 /* These check a message before and after a restore moves it. `order` is the lowest order number that
  * it may get. */
 void bins_check_restore(struct sim *s, const struct message *m, const struct queue *to);
-void
-bins_check_restored(struct sim *s, const struct message *m, const struct queue *to, uint64_t order);
+void bins_check_restored(
+    struct sim *s, const struct message *m, const struct queue *to, uint64_t order, bool was_dead);
 
 /* These check the latest restore in the state of any node, and at the end. */
 void bins_check_state(struct sim *s, const struct state *state);

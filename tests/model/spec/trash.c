@@ -151,12 +151,39 @@ check_loss(const struct trashed *t)
             t->copy.content.m->serial, t->copy.queue->name);
 }
 
+/* The restore of a dedicated queue also fills its NAME.dlq. */
+static bool
+is_restored_to(const struct copy *c, const struct object *to)
+{
+    return to->tasks[DO_RESTORE].other == c->queue ||
+           (to == c->queue && to->owner != NULL && to->owner->tasks[DO_RESTORE].other == to->owner);
+}
+
+/* A dead letter returns as a dead letter, with a new retention period. */
+static void
+restore_dead(const struct copy *c, struct object *to)
+{
+    struct copy *restored = owe(to, &c->content, RESTORED);
+    restored->state = DEAD;
+    restored->first_id = c->first_id;
+    restored->source = to == c->queue ? c->source : NULL;
+    restored->since_ms = restored->due_ms = model.now_ms;
+    restored->death = c->death;
+    restored->is_forwarded = c->is_forwarded;
+    restored->is_expiration_stopped = c->is_expiration_stopped;
+    restored->marks = commands_mark_dead_letter(to);
+}
+
 static void
 restore(const struct copy *c, struct object *to)
 {
-    REQUIRE(to->tasks[DO_RESTORE].other == c->queue, "Faithful",
-            "message %u of %s was restored without a reason", c->content.m->serial, c->queue->name);
+    REQUIRE(is_restored_to(c, to), "Faithful", "message %u of %s was restored without a reason",
+            c->content.m->serial, c->queue->name);
     to->used_ms = MAX_OF(to->used_ms, model.now_ms);
+    if (c->state == DEAD) {
+        restore_dead(c, to);
+        return;
+    }
     struct copy *restored = owe(to, &c->content, MOVED);
     restored->first_id = c->first_id;
     restored->source = to == c->queue ? c->source : NULL;
@@ -169,7 +196,7 @@ may_merge(const struct copy *c)
 {
     EACH_OBJECT (q)
         EACH_COPY (other, q)
-            if (q->tasks[DO_RESTORE].other == c->queue && other->first_id == c->first_id)
+            if (is_restored_to(c, q) && other->first_id == c->first_id)
                 return true;
     return has_twin(c);
 }
@@ -217,7 +244,8 @@ trash_begin_restore(const struct line *l)
     struct object *source = object_named(line_text(l, "--queue"));
     struct object *to = line_has(l, "--to") ? object_named(line_text(l, "--to")) : source;
     to->tasks[DO_RESTORE] = (struct task){true, .other = source};
-    to->accepts_expiry |= line_has(l, "--yes");
+    EACH_OBJECT (q)
+        q->accepts_expiry |= line_has(l, "--yes") && (q == to || q->owner == to);
     for (struct trashed *t = kept; t != NULL; t = t->next)
         t->promised |= t->copy.queue == source ? to->bit : 0;
 }

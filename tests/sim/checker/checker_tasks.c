@@ -57,9 +57,10 @@ __wrap_message_redrive(
         if (queue_message(to, &m->id) != NULL)
             sim_violation(checker_world(), "one-queue: a message is in a bin and in a queue");
         uint64_t first_order = s->undo_log != NULL ? to->next_order : 0;
+        bool was_dead = m->state == MESSAGE_DEAD;
         bins_check_restore(checker_world(), m, to);
         __real_message_redrive(s, m, to, order, now_ms);
-        bins_check_restored(checker_world(), m, to, first_order);
+        bins_check_restored(checker_world(), m, to, first_order, was_dead);
         return;
     }
     if (to->is_dedicated) { /* checker_topics.c checks subscriptions. */

@@ -3,14 +3,15 @@
  *
  *   adoption          A bin adopts a removed segment unless the removal is final.
  *   restore-scope     Only a running restore takes a message from a bin, and only from its own bins.
- *   restore-reset     A restored message is waiting, has no deliveries, and is last in its queue.
+ *   restore-reset     A restored message is waiting, has no deliveries, and is last in its queue. From format
+ *                     version 3 on, a dead letter stays one.
  *   restore-complete  A finished restore has emptied the bins of its source's deletions, except
  *                     for jobs that it reports as remaining, because their ids can be in use.
  *   restore-ends      No restore is running at the end. */
 #include "base/minmax.h"
 #include "queue/backlog/backlog_internal.h"
 #include "queue/task.h"
-#include "queue/trash/trash.h"
+#include "queue/trash/definition.h"
 #include "queue/undo_records.h"
 #include "tests/sim/backlog.h"
 #include "tests/sim/checker/checker.h"
@@ -62,9 +63,13 @@ bins_check_restore(struct sim *s, const struct message *m, const struct queue *t
 }
 
 void
-bins_check_restored(struct sim *s, const struct message *m, const struct queue *to, uint64_t order)
+bins_check_restored(
+    struct sim *s, const struct message *m, const struct queue *to, uint64_t order, bool was_dead)
 {
-    if (m->queue != to || m->state != MESSAGE_WAITING || m->deliveries != 0 || m->order < order)
+    bool is_reset = was_dead && trash_keeps_definitions(to->state)
+                        ? m->state == MESSAGE_DEAD
+                        : m->state == MESSAGE_WAITING && m->deliveries == 0;
+    if (m->queue != to || !is_reset || m->order < order)
         sim_violation(s, "restore-reset: a restored message is not a new one of %s", to->name);
 }
 
