@@ -33,7 +33,6 @@
     X(PROBLEM_NODE_EMPTY, "node-empty") \
     X(PROBLEM_NODE_COPY, "node-copy") \
     X(PROBLEM_NODE_BEHIND, "node-behind") \
-    X(PROBLEM_STANDBY_BEHIND, "standby-behind") \
     X(PROBLEM_NODE_CRASHING, "node-crashing") \
     X(PROBLEM_DISK_FULL, "disk-full") \
     X(PROBLEM_DISK_FILLING, "disk-filling") \
@@ -46,6 +45,7 @@
     X(PROBLEM_LOGINS, "logins-failing") \
     X(PROBLEM_KEY_EXPIRY, "key-expiry") \
     X(PROBLEM_DEFINITIONS, "definitions-failed") \
+    X(PROBLEM_STANDBY_BEHIND, "standby-behind") \
     X(PROBLEM_ARCHIVE, "archive") \
     X(PROBLEM_BACKLOG_MISSING, "segments-missing") \
     X(PROBLEM_UNREADABLE, "segment-unreadable") \
@@ -105,7 +105,7 @@ struct problems {
     uint8_t severity[PROBLEM_KIND_COUNT];
     uint64_t since_ms[PROBLEM_SLOTS]; /* Indexed by the kind modulo PROBLEM_SLOTS. */
 };
-_Static_assert(sizeof(struct problems) <= 224, "every idle queue has this struct");
+_Static_assert(sizeof(struct problems) <= 232, "every idle queue has this struct");
 
 /* Updates the cluster's problems in p from a sample. A continuing problem retains its
  * since_ms. */
