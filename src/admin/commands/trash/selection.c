@@ -80,7 +80,7 @@ command_select_bins(struct command *command, enum bin_use use, struct bin_select
         (struct bin_selection){.last = UINT64_MAX,
                                .permissions = use == BINS_TO_LIST ? ACCESS_TO_SEE : ACCESS_MANAGE,
                                .admits_ordered = use != BINS_TO_ERASE,
-                               .includes_emptied = use == BINS_TO_RESTORE};
+                               .includes_emptied = use != BINS_TO_LIST};
     if (o->queue != NULL)
         name_sources(command_host(command), slice_from_text(o->queue), ret_selection);
     (void)virtual_host_join(o->queue != NULL ? virtual_host_of(ret_selection->sources[0])
