@@ -56,7 +56,7 @@ static struct transcript {
     struct events events[SCRIPT_LINES + 1];
     unsigned count;
     struct fact facts[FACTS_MAX];
-} * transcript;
+} *transcript;
 
 static bool is_plain;
 static unsigned slot;
@@ -453,6 +453,8 @@ static void
 watch_line(const struct line *l, const struct result *r)
 {
     compare_end_if(world_now_ms() > slot_ms + REQUEST_MS, "a request has taken long");
+    /* "Before format version 3, ... the successor can start at once." */
+    compare_end_if(model.has_withdrawn_job, "a job was withdrawn");
     /* "Records of finished messages" in the table of a deep queue. */
     permit_if(line_is(l, "job show") && line_has(l, "--queue") &&
               pending_job(object_named(line_text(l, "--queue")),

@@ -22,6 +22,7 @@ tests_model_holdfast_model_SOURCES = \
 	tests/model/spec/state.h \
 	tests/model/spec/trash.c \
 	tests/model/spec/turns.c \
+	tests/model/spec/withdrawn.c \
 	tests/model/script.c tests/model/script.h \
 	tests/model/clients/amqp091.c \
 	tests/model/clients/amqp10.c \

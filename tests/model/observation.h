@@ -118,6 +118,13 @@ struct observation {
     bool is_unconfirmed; /* The server has accepted the ack only by leaving its channel open. */
 };
 
+/* Returns true if the library client with this number logs in with settleswithdrawn. */
+static inline bool
+client_settles_withdrawn(unsigned client)
+{
+    return client % 4 != 3;
+}
+
 #define REPLY_MS 15000 /* The time for which a client waits for a reply. */
 
 enum result_status {

@@ -451,6 +451,8 @@ drain(const struct object *q, unsigned round)
             MAX_OF(end_ms, MAX_OF(c->ready_ms, c->holder != 0 && c->is_polled
                                                    ? MAX_OF(c->held_until_ms, c->held_at_most_ms)
                                                    : MAX_OF(model.now_ms, session_end_of(q))));
+    if (end_ms != 0)
+        end_ms = MAX_OF(end_ms, withdrawn_end_of(q, true));
     if (end_ms == 0 || end_ms >= UNLIMITED)
         return end_ms == 0 ? 0 : model.now_ms;
     /* No client can consume the due messages that stay in a holding queue without a destination. */

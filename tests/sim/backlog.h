@@ -46,8 +46,12 @@ struct deep_message {
     uint64_t rescheduled_ms; /* The latest due time that a leader has accepted for it, or 0. */
     uint64_t gone_us;        /* When a delete was confirmed, or 0. */
     bool is_cancelled;       /* True if that delete was the cancellation or replacement of a job. */
-    uint32_t job;            /* The number in the job id, or 0 if there is none. */
-    uint32_t replaces;       /* The message that the leader deleted to store this one, or 0. */
+    /* The end of the lease that a consumer has received and not yet begun to settle, or 0. */
+    uint64_t running_until_ms;
+    uint64_t
+        withdrawn_until_ms; /* The end of the lease that a confirmed cancellation found, or 0. */
+    uint32_t job;           /* The number in the job id, or 0 if there is none. */
+    uint32_t replaces;      /* The message that the leader deleted to store this one, or 0. */
     /* True if a client has tried to delete or purge the message, or if it can expire. */
     bool may_be_gone;
     /* True if the message was paged out to a shared segment while a consumer was idle. The
@@ -91,6 +95,7 @@ struct deep {
         uint32_t incarnation;
         uint64_t lead;
         uint64_t batch;
+        uint64_t until_ms; /* The end of the job's lease, or 0. */
     } cancel;
     uint32_t rescheduling; /* The number of the job that is being read from disk, or 0. */
     uint32_t count;
@@ -120,6 +125,9 @@ struct deep_message *deep_by_id(struct sim *s, const struct uuid *id);
 
 /* Checks a reply that a broker sends to a connected client. */
 void deep_reported(struct sim *s, const struct sim_conn *conn, const struct api_request *reply);
+
+/* Checks that no withdrawn job keeps the leader from leasing m at now_ms. */
+void deep_check_overlap(struct sim *s, const struct message *m, uint64_t now_ms);
 
 /* Records that the operator starts to purge the messages with this key. */
 void deep_try_purge(struct sim *s, struct slice key);

@@ -116,7 +116,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=waiting_report_all,--wrap=sessions_await,--wrap=roles_add_options,--wrap=roles_has_successor \
 	-Wl,--wrap=entry_add,--wrap=settle_apply,--wrap=connection_set_chain,--wrap=publish_one \
 	-Wl,--wrap=backlog_delay_before,--wrap=expiry_drop,--wrap=trim_spares \
-	-Wl,--wrap=withdraw_message,--wrap=pager_drop_segments \
+	-Wl,--wrap=withdraw_message,--wrap=withdrawn_jobs_expire,--wrap=pager_drop_segments \
 	-Wl,--wrap=key_plan_touch,--wrap=pending_job_change,--wrap=job_index_is_taken \
 	-Wl,--wrap=backlog_page_out,--wrap=backlog_precedes,--wrap=batch_begin,--wrap=broker_lead \
 	-Wl,--wrap=snapshot_begin,--wrap=snapshot_step,--wrap=snapshot_next,--wrap=snapshot_touch_session \

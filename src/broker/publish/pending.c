@@ -8,7 +8,7 @@
 #include "broker/backlog/wakeups.h"
 #include "broker/core/audit.h"
 #include "broker/core/internal.h"
-#include "broker/delivery/withdraw.h"
+#include "broker/delivery/withdrawn_jobs.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/outcomes.h"
 #include "queue/trash/trash.h"
@@ -63,7 +63,7 @@ pending_job_delete(struct broker *b,
         struct message *m = queue_message(lq->queue, &job->id);
         bool is_expired =
             m->state == MESSAGE_WAITING && job_index_is_expired(lq->queue, job, b->clock.time_ms);
-        withdraw_message(b, lq, m, is_expired ? REMOVED_EXPIRED : removal);
+        withdrawn_jobs_add(b, lq, m, is_expired ? REMOVED_EXPIRED : removal);
     } else {
         uint64_t segment = job->segment;
         /* The job may be the message for which the pager had no memory. */

@@ -531,6 +531,8 @@ consume(struct client *c, const struct line *l)
     begin_login(c, "subscriber", "distribute", is_library(c));
     if (has_unconfirmed_acks(c))
         bytes_put_text(&payload, ",\"unconfirmedacks\":true");
+    if (is_library(c) && client_settles_withdrawn(c->number))
+        bytes_put_text(&payload, ",\"settleswithdrawn\":true");
     if (line_has(l, "resume"))
         bytes_printf(&payload, ",\"replay\":true,\"sessionid\":\"%s\"", w->session);
     bytes_printf(&payload, ",\"capacity\":%u}", c->consumer.prefetch);

@@ -319,7 +319,8 @@ static void
 pause_or_resume(void)
 {
     const char *name = some_queue();
-    play_new_line("ctl queue %s %s", object_named(name)->is_paused ? "resume" : "pause", name);
+    const struct object *q = object_named(name);
+    play_new_line("ctl queue %s %s", q->is_paused || model.now_ms < q->hold_end_ms ? "resume" : "pause", name);
 }
 
 static void

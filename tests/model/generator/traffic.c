@@ -658,9 +658,29 @@ begin_purge(void)
         play_new_line("sqs purge %s pending", deepest->name);
 }
 
+/* Lets the holder of a withdrawn job settle it, or promotes its successor. */
+static bool
+end_withdrawn_job(void)
+{
+    unsigned holder = 0;
+    const struct copy *c = withdrawn_running(below(SERIAL_MAX), &holder);
+    if (c == NULL)
+        return false;
+    const struct copy *successor = pending_job(c->queue, c->content.job);
+    if (successor != NULL && below(3) == 0)
+        play_new_line("ctl msg promote #%u --queue %s", successor->content.m->serial,
+                      c->queue->name);
+    else
+        play_new_line("%s %s %u", client_names[holder], one_of("ack reject fail"),
+                      c->content.m->serial);
+    return true;
+}
+
 void
 change_job(void)
 {
+    if (below(3) == 0 && end_withdrawn_job())
+        return;
     const struct object *q = object_named(some_queue());
     const struct copy *c = some_copy(q, below(3) == 0 ? IN_FLIGHT : WAITING);
     const char *verb = one_of("cancel cancel reschedule reschedule show");

@@ -107,6 +107,7 @@ order_check_next(const struct copy *c, bool is_delivery)
     EACH_COPY (other, q) {
         if (other->state != WAITING || other->is_unordered || other->ready_ms > model.now_ms ||
             model.now_ms >= expiry_of(other) ||
+            (is_delivery && withdrawn_may_block(other, false)) ||
             (is_delivery && q->has_used_keys && other->content.m->key != m->key) ||
             (is_delivery && q->has_had_selector && strcmp(other->content.m->color, m->color) != 0))
             continue;
@@ -155,6 +156,13 @@ hold_begin(struct object *q, uint64_t snooze_ms)
 {
     hold_see_request(q, snooze_ms);
     q->hold_end_ms = MAX_OF(q->hold_end_ms, model.now_ms + MIN_OF(snooze_ms, HOLD_MAX_MS));
+}
+
+void
+hold_end(struct object *q)
+{
+    q->hold_end_ms = 0;
+    q->latest_hold_end_ms = MIN_OF(q->latest_hold_end_ms, model.now_ms + GRACE_MS);
 }
 
 /* --- BACK-OFF in holdfast-retries(7) --- */

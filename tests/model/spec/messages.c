@@ -278,10 +278,10 @@ see_reschedule(struct copy *c, const struct observation *o)
 /* --- Deliveries --- */
 
 static void
-check_key(struct copy *c)
+check_key(struct copy *c, unsigned withdrawn)
 {
     const struct object *q = c->queue;
-    unsigned in_flight = 0;
+    unsigned in_flight = withdrawn;
     bool is_earlier = true;
     EACH_COPY (other, q) {
         is_earlier = is_earlier && other != c;
@@ -332,8 +332,9 @@ see_assignment(struct copy *c, const struct observation *o)
     REQUIRE(!applies_limit || c->attempts_min < q->settings[MAX_DELIVERIES], "Honest",
             "message %u of %s was delivered beyond max-deliveries", SERIAL(c), q->name);
     c->is_for_active = q->settings[DISPATCH] == SINGLE_ACTIVE;
+    unsigned withdrawn = withdrawn_check_delivery(c);
     if (c->content.m->key != '\0')
-        check_key(c);
+        check_key(c, withdrawn);
     if (!is_renewed) {
         order_check_next(c, true);
         turn_check(c);
@@ -941,6 +942,8 @@ see_departure(struct copy *c, const struct observation *o)
     bool is_excused = true;
     if (o->removal == LEFT_ACKED && c->state == WAITING)
         turn_take(c);
+    if (o->removal == LEFT_DELETED)
+        withdrawn_add(c);
     if (o->removal == LEFT_ACKED)
         see_ack(c, o);
     else if (o->removal == LEFT_MOVED)

@@ -107,6 +107,7 @@ static void
 start_cluster(const struct line *l)
 {
     model.has_trash = line_number(l, "version", 2) >= 2;
+    model.tracks_withdrawn_jobs = line_number(l, "version", 3) >= 3;
     model.has_small_disk = line_has(l, "disk");
     model.latency_ms = line_number(l, "latency", 0);
     model.receive_ms = line_has(l, "read") ? SLOW_RECEIVE_MS : RECEIVE_MS;
@@ -127,6 +128,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
     model.now_ms = model.line_ms = now_ms;
     model.deleted_min = model.deleted_max = 0;
     model.overtaken = 0;
+    withdrawn_begin_line(l);
     model.has_expired = false;
     if (l->by == BY_AMQP091) /* Its gets share a channel with its consumer. */
         model.consumers[l->client].by = l->by;
@@ -162,7 +164,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
     } else if (line_is(l, "credit")) {
         model.consumers[l->client].prefetch = (unsigned)line_number(l, "prefetch", 1);
     } else if (line_is(l, "upgrade")) {
-        model.has_trash = true;
+        model.has_trash = model.tracks_withdrawn_jobs = true;
     } else if (line_is(l, "expand")) {
         model.prefetch_max_bytes = UNLIMITED;
     } else if (line_is(l, "shortage")) {
@@ -174,6 +176,8 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
             if (line_is(l, "restart") || line_is(l, "migrate"))
                 memset(q->turns, 0, sizeof q->turns);
         question_see_leader_change();
+    } else if (line_is(l, "queue resume")) {
+        hold_end(object_named(l->words[2]));
     } else if (line_is(l, "consume")) {
         start_consumer(l);
     }
@@ -215,6 +219,7 @@ void
 model_observe(const struct observation *o)
 {
     model.now_ms = o->at_ms;
+    withdrawn_observe(o);
     if (o->type == SAW_DEFINITION) {
         definitions_unbind_key(o);
         policies_follow(object_named(o->queue));

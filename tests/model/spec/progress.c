@@ -48,7 +48,7 @@ session_end_of(const struct object *q)
                             : MAX_OF(q->saved_ms, model.leader_ms) + q->settings[SESSION_TIMEOUT];
 }
 
-/* Returns true if no other message with the same key holds this one back. */
+/* Returns true if no withdrawn job and no other message with the same key holds this one back. */
 static bool
 is_key_free(const struct copy *c)
 {
@@ -57,14 +57,14 @@ is_key_free(const struct copy *c)
     if (c->content.m->key == '\0' ||
         (q->settings[KEY_MODE] != ORDERED && key_limit_of(q) == UNLIMITED &&
          q->settings[KEY_RATE] == UNLIMITED))
-        return true;
+        return !withdrawn_may_block(c, false);
     EACH_COPY (other, q) {
         is_earlier = is_earlier && other != c;
         if (other->content.m->key == c->content.m->key &&
             (other->state == IN_FLIGHT || (other->state == WAITING && is_earlier)))
             return false;
     }
-    return true;
+    return !withdrawn_may_block(c, true);
 }
 
 /* A consumer gets fewer messages than its prefetch if memory is short, or to isolate a lost message. */
@@ -73,7 +73,8 @@ is_idle(const struct consumer *consumer)
 {
     const struct object *q = consumer->queue;
     uint64_t prefetch = MIN_OF(consumer->prefetch, q->settings[MAX_CAPACITY]),
-             held = consumer->by == BY_AMQP10 ? consumer->unsettled : 0,
+             held = (consumer->by == BY_AMQP10 ? consumer->unsettled : 0) +
+                    withdrawn_held_by(consumer),
              limit = model.has_memory_limit || model.has_shortage ? 1 : prefetch;
     EACH_COPY (c, q) {
         /* An AMQP 1.0 receiver grants new credit only when it settles, even if it has lost the message. */
@@ -131,7 +132,8 @@ bool
 has_ready_consumer(const struct copy *c, uint64_t since_ms)
 {
     if (is_throttled(c->queue) || model.has_shortage || model.has_memory_limit || c->losses > 0 ||
-        model.now_ms < model.disrupted_until_ms || since_ms < c->queue->latest_hold_end_ms)
+        model.now_ms < model.disrupted_until_ms || since_ms < c->queue->latest_hold_end_ms ||
+        since_ms < withdrawn_end_of(c->queue, false))
         return false;
     EACH_IN (consumer, model.consumers)
         if (consumer->queue == c->queue &&

@@ -395,6 +395,8 @@ extern struct model {
     /* Until this time, a command or a revocation may end consumers and leases. */
     uint64_t disrupted_until_ms;
     bool has_trash; /* The format version is at least 2. */
+    bool tracks_withdrawn_jobs; /* The format version is at least 3. */
+    bool has_withdrawn_job;     /* A job was replaced or cancelled in flight, in any version. */
     bool has_migrated;
     bool is_restored; /* A migration has made new copies, which earlier handles do not name. */
 } model;
@@ -574,8 +576,28 @@ void rate_count_delivery(struct object *q, char key);
 /* These note that a consumer has sent a snooze with a hold, and that it has taken effect. */
 void hold_see_request(struct object *q, uint64_t snooze_ms);
 void hold_begin(struct object *q, uint64_t snooze_ms);
+/* Notes that `queue resume` ends the hold. */
+void hold_end(struct object *q);
 /* Returns a bound of the delay after this many failures at a consumer with a default back-off, or at another. */
 uint64_t back_off_ms(const struct copy *c, unsigned failures, bool has_default, bool is_longest);
+
+/* --- withdrawn.c --- */
+
+/* Notes a message that is being deleted, if it is a job that is withdrawn in flight. */
+void withdrawn_add(const struct copy *c);
+void withdrawn_begin_line(const struct line *l);
+void withdrawn_observe(const struct observation *o);
+/* Fails the run if a withdrawn job forbids the delivery of c. Returns the number of those that
+ * certainly count for its key. */
+unsigned withdrawn_check_delivery(const struct copy *c);
+/* Returns true if a withdrawn job with the id of c, or if by_key also with its key, may be running. */
+bool withdrawn_may_block(const struct copy *c, bool by_key);
+/* Returns the number of withdrawn jobs that may use the consumer's capacity. */
+unsigned withdrawn_held_by(const struct consumer *consumer);
+/* Returns the time by which all withdrawn jobs of q have ended, or only those with leases. */
+uint64_t withdrawn_end_of(const struct object *q, bool is_leased);
+/* Returns the certainly running withdrawn job that any number chooses, or NULL if there is none. */
+const struct copy *withdrawn_running(unsigned choice, unsigned *ret_holder);
 
 /* --- commands.c --- */
 

@@ -62,7 +62,8 @@ turn_check(const struct copy *c)
     const struct object *q = c->queue;
     if (!takes_turns(q) || c->content.m->key == '\0' || c->is_unordered || !model.has_exact_turns ||
         q->has_had_selector || (q->settings[KEY_MODE] == AUTO && q->has_had_groups) ||
-        q->settings[KEY_RATE] != UNLIMITED || c->ready_ms < c->since_ms)
+        q->settings[KEY_RATE] != UNLIMITED || c->ready_ms < c->since_ms ||
+        model.now_ms < withdrawn_end_of(q, false))
         return;
     EACH_COPY (other, q)
         if (other->state == WAITING && other->content.m->key != c->content.m->key &&

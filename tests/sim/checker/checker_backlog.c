@@ -3,6 +3,7 @@
  *   fields-intact  A message is delivered with the body and the fields that were sent.
  *   stays-deleted  A message does not return after SQS would have confirmed its delete.
  *   cancelled      A job is not delivered after its cancellation or replacement was confirmed.
+ *   no-overlap     A job does not start while a consumer runs a withdrawn job with its id or ordered key.
  *   job-outcome    A publish reports the state of the message that had its job id.
  *   purged         A purge leaves no message that was confirmed before the request.
  *   no-circle      While a consumer is idle, no message is paged out to shared segments
@@ -144,6 +145,22 @@ reported_purge(struct sim *s, const struct sim_conn *conn)
         if (m->confirmed_us != 0 && m->confirmed_us < s->clients[conn->client].deep.asked_us &&
             !msg_history_may_be_redriven(left))
             sim_violation(s, "purged: b%u is left after a purge", number_of(s, m));
+    }
+}
+
+void
+deep_check_overlap(struct sim *s, const struct message *m, uint64_t now_ms)
+{
+    uint32_t number = get_u32(m->body->data);
+    const struct deep_message *next = &s->deep->messages[number];
+    for (uint32_t i = 1; i <= s->deep->count; i++) {
+        const struct deep_message *old = &s->deep->messages[i];
+        bool has_key = s->deep->key_mode == KEY_MODE_ORDERED && old->fields.key_size > 0 &&
+                       next->fields.key_size > 0 && key_of(i) == key_of(number);
+        if (now_ms < old->withdrawn_until_ms && old->running_until_ms == old->withdrawn_until_ms &&
+            (old->job == next->job || has_key))
+            sim_violation(s, "no-overlap: b%u starts while the withdrawn b%u is running", number,
+                          i);
     }
 }
 

@@ -8,6 +8,7 @@
 #include "broker/delivery/expiry.h"
 #include "broker/delivery/throttle.h"
 #include "broker/delivery/withdraw.h"
+#include "queue/jobs/withdrawn.h"
 #include "queue/message/capacity.h"
 #include "queue/message/keys.h"
 #include "queue/message/leased.h"
@@ -61,7 +62,8 @@ check_order(const struct message *m, uint64_t now_ms)
     for (const struct message *other; (other = walk_next(&walk)) != NULL;
          walk_skip_segment(&walk)) {
         if (other->state == MESSAGE_WAITING && other->ready_ms <= now_ms &&
-            order_precedes(m->queue, other, m) && !selective_may_overtake(world, m, other))
+            !other->awaits_withdrawn && order_precedes(m->queue, other, m) &&
+            !selective_may_overtake(world, m, other))
             sim_violation(world,
                           "order: the message with order %llu is delivered before the "
                           "waiting message with order %llu",
@@ -93,7 +95,7 @@ __wrap_message_assign(struct state *s, struct message *m, struct session *to, ui
 static uint32_t
 count_leased(const struct message *of_key)
 {
-    uint32_t count = 0;
+    uint32_t count = (uint32_t)withdrawn_count_key(of_key->queue, message_key(of_key), UINT32_MAX);
     if (of_key->fields.key_size == 0)
         return 0; /* A message without a key counts as having a unique key. */
     for (struct message *m = leased_first(of_key->queue); m != NULL; m = leased_next(m))
@@ -111,8 +113,9 @@ check_key_order(const struct message *m, const struct record_lease *lease, uint6
     struct message_walk walk = walk_begin(q, WALK_LIVE);
     for (const struct message *other; (other = walk_next(&walk)) != NULL;) {
         bool is_waiting = other->state == MESSAGE_WAITING;
-        bool is_ahead = mode == KEY_MODE_ORDERED ? is_waiting || other->until_ms != lease->until_ms
-                                                 : is_waiting && other->ready_ms <= now_ms;
+        bool is_ahead = mode == KEY_MODE_ORDERED
+                            ? is_waiting || other->until_ms != lease->until_ms
+                            : is_waiting && other->ready_ms <= now_ms && !other->awaits_withdrawn;
         if (is_ahead && order_precedes(q, other, m) &&
             slice_equal(message_key(other), message_key(m)))
             sim_violation(world,
@@ -141,7 +144,8 @@ check_fair(const struct message *m, uint64_t now_ms)
     const struct message *other = waiting_first(m->queue);
     for (; other != NULL; other = waiting_next(other))
         if (other->ready_ms <= now_ms && other->fields.priority == m->fields.priority &&
-            count_leased(other) < count_leased(m) && !may_wait_for_segment(other, now_ms) &&
+            !other->awaits_withdrawn && count_leased(other) < count_leased(m) &&
+            !may_wait_for_segment(other, now_ms) &&
             !keys_is_blocked(m->queue, message_key(other), other->order, now_ms))
             sim_violation(world,
                           "fair: a key with %u in-flight messages is served before a key with %u",
@@ -219,6 +223,8 @@ __wrap_message_lease(struct state *s,
     else if (s->undo_log != NULL)
         topics_check_delivery(world, m);
     dispatch_check_delivery(world, m);
+    if (strcmp(m->queue->name, DEEP_QUEUE) == 0 && s->undo_log != NULL)
+        deep_check_overlap(world, m, ((const struct broker *)s->leader)->clock.time_ms);
     if (strcmp(m->queue->name, DEEP_QUEUE) == 0 && deep_message_of(m)->first_ready_ms == 0)
         deep_message_of(m)->first_ready_ms = m->ready_ms;
     __real_message_lease(s, m, lease, now_ms);

@@ -10,6 +10,7 @@
 #include "broker/trash/trash_bounds.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/bulk.h"
+#include "queue/message/leased.h"
 #include "queue/trash/trash.h"
 #include "tests/sim/segments.h"
 
@@ -211,24 +212,39 @@ find_owner(const struct sim *s, const struct sim_node *n, uint32_t job, uint8_t 
     return number;
 }
 
+/* Returns the leased message of the job with this number, or of any job if it is 0, or else NULL. */
+static const struct message *
+find_leased(const struct deep *d, const struct sim_node *n, uint32_t job)
+{
+    const struct message *m = leased_first(queue_of(n, DEEP_QUEUE));
+    while (m != NULL && (!message_owns_job_id(m) ||
+                         (job != 0 && d->messages[get_u32(m->body->data)].job != job)))
+        m = leased_next(m);
+    return m;
+}
+
 static void
-await_cancel(struct deep *d, struct sim_node *n, uint32_t number, uint32_t replacement)
+await_cancel(struct deep *d, struct sim_node *n, uint32_t number, uint32_t replacement, uint64_t until_ms)
 {
     d->cancel = (struct deep_cancel){number,
                                      replacement,
                                      n->id,
                                      n->incarnation,
                                      replica_lead_count(n->replica),
-                                     broker_barrier(replica_broker(n->replica))};
+                                     broker_barrier(replica_broker(n->replica)), until_ms};
 }
 
-/* Publishes a message that replaces a recent job. */
+/* Publishes a message that replaces a job in flight, or else a recent job. */
 static void
 replace_job(struct sim *s, struct sim_node *n)
 {
     struct deep *d = s->deep;
     struct broker *b = replica_broker(n->replica);
     uint32_t job = d->messages[sim_range(s, d->count / 2, d->count)].job;
+    const struct message *leased = find_leased(d, n, 0);
+    uint64_t until_ms = leased == NULL ? 0 : leased->until_ms;
+    if (leased != NULL)
+        job = d->messages[get_u32(leased->body->data)].job;
     /* The publisher's SEND assumes that its job id is free, because no protocol can give a SEND a job
      * id. It must therefore have arrived before the id is used again. */
     if (job == 0 || d->messages[job].confirmed_us == 0 || d->count == DEEP_MESSAGES)
@@ -250,7 +266,7 @@ replace_job(struct sim *s, struct sim_node *n)
     if (!result.is_stored)
         return;
     d->messages[d->count].replaces = old;
-    await_cancel(d, n, old, d->count);
+    await_cancel(d, n, old, d->count, until_ms);
     publish_dispatch(b, c.lq);
 }
 
@@ -269,6 +285,9 @@ change_job(struct sim *s, struct sim_node *n)
     number = find_owner(s, n, d->messages[number].job, NULL);
     if (d->rescheduling != 0 || sim_chance(s, 250))
         change.at_ms = broker_cluster_time_ms(b) + sim_range(s, 0, 3000);
+    const struct message *leased = find_leased(d, n, d->messages[number].job);
+    uint64_t until_ms = leased == NULL ? 0 : leased->until_ms;
+    change.cancels_in_flight = change.at_ms == 0 && number % 2 == 0;
     enum status st = pending_job_change(b, queue_of(n, DEEP_QUEUE), &change);
     d->rescheduling = st == ST_AGAIN ? number : 0;
     if (change.at_ms != 0) /* The request has its own reason to page the job in. */
@@ -281,7 +300,7 @@ change_job(struct sim *s, struct sim_node *n)
         return;
     }
     m->may_be_gone = true;
-    await_cancel(d, n, number, 0);
+    await_cancel(d, n, number, 0, until_ms);
 }
 
 static void
@@ -298,6 +317,7 @@ poll_cancel(struct sim *s)
     if (st == ST_OK && m->gone_us == 0) {
         sim_log_client(s, "b%u is cancelled", cancel->number);
         m->is_cancelled = true;
+        m->withdrawn_until_ms = cancel->until_ms;
         m->gone_us = s->now_us;
     }
     if (st != ST_AGAIN)
@@ -387,8 +407,10 @@ settle(struct sim *s,
     if (operation == API_DELETE)
         request->flags |= API_ACCEPTS_OLD_HANDLE;
     memcpy(request->handles, handles, count * sizeof *handles);
-    for (uint8_t i = 0; operation == API_DELETE && i < count; i++)
-        deep_by_id(s, &handles[i].id)->may_be_gone = true;
+    for (uint8_t i = 0; i < count; i++) {
+        deep_by_id(s, &handles[i].id)->may_be_gone |= operation == API_DELETE;
+        deep_by_id(s, &handles[i].id)->running_until_ms = 0;
+    }
     return request;
 }
 
@@ -467,8 +489,10 @@ deep_got(struct sim *s, struct sim_client *c, const struct api_request *reply)
     if (reply->operation == API_PURGE)
         s->deep->is_purging = false;
     k->handle_count = (uint8_t)reply->message_count;
-    for (uint32_t i = 0; i < reply->message_count; i++)
+    for (uint32_t i = 0; i < reply->message_count; i++) {
         k->handles[i] = reply->messages[i].handle;
+        deep_by_id(s, &k->handles[i].id)->running_until_ms = reply->messages[i].until_ms;
+    }
     if (!k->is_publisher && (reply->operation != API_RECEIVE || k->handle_count > 0))
         client_wake_in(s, c, sim_range(s, 100, 20000));
 }

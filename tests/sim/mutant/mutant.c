@@ -494,6 +494,10 @@ static const struct mutant mutants[] = {
     {.name = "second-job",
      .what = "a dead letter is redriven although a pending job has its job id",
      .broken = BROKEN_JOB_TAKEN},
+    {.name = "forgotten-withdrawal",
+     .what = "a new leader does not wait for the withdrawn jobs",
+     .broken = BROKEN_JOB_WITHDRAWN,
+     .plan = PLAN_TRANSFERS},
     /* The mutants of the memory admission. */
     {.name = "unadmitted-publish",
      .what = "messages are stored although memory is exhausted",

@@ -3,6 +3,7 @@
 #include "broker/backlog/pager.h"
 #include "broker/core/batch.h"
 #include "broker/core/internal.h"
+#include "broker/delivery/withdrawn_jobs.h"
 #include "broker/publish/pending.h"
 #include "queue/backlog/key_plan.h"
 #include "queue/jobs/job_index.h"
@@ -14,6 +15,7 @@ WRAPPED(backlog_delay_before);
 WRAPPED(job_index_is_taken);
 WRAPPED(key_plan_touch);
 WRAPPED(pending_job_change);
+WRAPPED(withdrawn_jobs_expire);
 WRAPPED(backlog_precedes);
 WRAPPED(batch_begin);
 WRAPPED(broker_lead);
@@ -58,6 +60,15 @@ bool
 __wrap_job_index_is_taken(const struct queue *to, const struct message *m)
 {
     return !mutant_breaks(BROKEN_JOB_TAKEN) && __real_job_index_is_taken(to, m);
+}
+
+/* A new leader calls this function at once. */
+void
+__wrap_withdrawn_jobs_expire(struct broker *b, struct leader_queue *lq)
+{
+    while (lq->queue->withdrawn != NULL && mutant_breaks(BROKEN_JOB_WITHDRAWN))
+        withdrawn_jobs_end(b, lq, withdrawn_first(lq->queue, 0));
+    __real_withdrawn_jobs_expire(b, lq);
 }
 
 static bool is_paging_in;
