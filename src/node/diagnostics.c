@@ -7,6 +7,7 @@
 #include "base/text/printable.h"
 #include "base/text/text.h"
 #include "broker/core/internal.h"
+#include "broker/core/supported_version.h"
 #include "broker/core/work.h"
 #include "metrics/process.h"
 #include "node/bootstrap.h"
@@ -421,6 +422,23 @@ sample_refused(struct node *n, struct cluster_sample *c)
                        sizeof f->copy_address);
 }
 
+/* A member whose version is unknown changes nothing, so that a restart does not begin a new week. */
+static void
+sample_versions(struct node *n, struct cluster_sample *c)
+{
+    const struct state *s = replica_state(n->replica);
+    c->format_version = s->format_version;
+    for (uint32_t i = 0; i < c->node_count; i++)
+        if (node_max_format_version(n, c->nodes[i].id) == 0)
+            return;
+    const uint32_t common = node_common_format_version(n);
+    if (c->is_serving && replica_accepts_commands(n->replica))
+        broker_note_supported_version(replica_broker(n->replica), common);
+    const struct supported_version supported = supported_version_of(s);
+    c->supported_version = (uint32_t)min_u64(supported.version, common);
+    c->supported_ms = supported.since_ms;
+}
+
 static void
 scan_cluster(struct node *n, const struct replica_status *status, uint64_t now_ms)
 {
@@ -464,6 +482,7 @@ scan_cluster(struct node *n, const struct replica_status *status, uint64_t now_m
         c.voters_connected += f->is_voter && f->is_connected;
     }
     sample_refused(n, &c);
+    sample_versions(n, &c);
     const struct record_access *nearest;
     c.expiring_keys = problems_count_expiring_keys(
         replica_state(n->replica), sample_wall_ms(&c, diagnostics_time_ms(n)), &nearest);
