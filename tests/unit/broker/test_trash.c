@@ -3,8 +3,10 @@
 #include "tests/unit/broker/support/paging_helpers.h"
 
 #include "broker/core/internal.h"
+#include "broker/core/supported_version.h"
 #include "broker/operator/operate.h"
 #include "broker/operator/task.h"
+#include "queue/events.h"
 #include "queue/message/bulk.h"
 #include "queue/trash/trash.h"
 
@@ -148,7 +150,7 @@ START_TEST(many_short_lived_queues_do_not_displace_an_old_one)
 }
 END_TEST
 
-START_TEST(a_queue_that_is_purged_every_minute_does_not_displace_a_younger_one)
+START_TEST(a_queue_that_is_purged_every_minute_does_not_displace_a_larger_bin)
 {
     struct bulk_result result;
     for (unsigned i = 0; i < TRASH_BINS_KEPT + 5; i++) {
@@ -204,6 +206,174 @@ START_TEST(a_bin_is_paged_out_before_a_queue)
 }
 END_TEST
 
+START_TEST(the_week_before_the_raise_survives_a_failover_and_begins_again_after_a_downgrade)
+{
+    broker_note_supported_version(w.b, FORMAT_VERSION_CURRENT);
+    const uint64_t since_ms = supported_version_of(w.state).since_ms;
+    tick(DAY_MS);
+    world_fail_over(&w);
+    broker_note_supported_version(w.b, FORMAT_VERSION_CURRENT);
+    ck_assert_uint_eq(supported_version_of(w.state).version, FORMAT_VERSION_CURRENT);
+    ck_assert_uint_eq(supported_version_of(w.state).since_ms, since_ms);
+    broker_note_supported_version(w.b, TRASH_SINCE);
+    ck_assert_uint_eq(supported_version_of(w.state).version, TRASH_SINCE);
+    broker_note_supported_version(w.b, FORMAT_VERSION_CURRENT);
+    ck_assert_uint_ge(supported_version_of(w.state).since_ms, since_ms + DAY_MS);
+}
+END_TEST
+
+/* --- Evictions in the current format version --- */
+
+static void
+setup_current(void)
+{
+    uint64_t batch;
+    setup();
+    ck_assert_int_eq(broker_raise_format_version(w.b, FORMAT_VERSION_CURRENT, &batch), ST_OK);
+    tick(1);
+}
+
+/* Deletes `count` new queues, which each have `messages`, without a step of the bounds. */
+static void
+delete_many(const char *prefix, unsigned count, unsigned messages)
+{
+    char name[32];
+    for (unsigned i = 0; i < count; i++) {
+        (void)snprintf(name, sizeof name, "%s%u", prefix, i);
+        create_queue(&w, name);
+        for (unsigned j = 0; j < messages; j++)
+            publish(&w, (struct publication){j, .queue = name, .size_bytes = 16});
+        delete_queue(name);
+    }
+}
+
+/* Returns the details of the newest event about evictions, or "". The text is static. */
+static const char *
+last_eviction(void)
+{
+    static char text[256];
+    const struct stored_event *e = events_newest_in_series(
+        w.state, &(struct record_event){.action = EVENT_TRASH_EVICT, .actor_kind = ACTOR_CLUSTER});
+    if (e == NULL)
+        return "";
+    (void)snprintf(text, sizeof text, "%.*s", (int)e->fields.details.size,
+                   (const char *)e->fields.details.data);
+    return text;
+}
+
+/* Reports how much space a majority and the fullest member would have without the trash. */
+static void
+set_space(int64_t majority_bytes, int64_t fullest_bytes)
+{
+    int64_t base = MARGIN_BYTES - (int64_t)w.state->trash.file_bytes;
+    broker_set_free_space(w.b, STORE_BACKLOG,
+                          (struct disk_space){base + majority_bytes, MARGIN_BYTES,
+                                              base + fullest_bytes, MARGIN_BYTES});
+}
+
+START_TEST(old_drops_go_before_a_smaller_purge_and_in_silence)
+{
+    struct bulk_result result;
+    set_setting(&w, SETTING_ON_OVERFLOW, ON_OVERFLOW_DROP_HEAD);
+    set_setting(&w, SETTING_MAX_LENGTH, 1);
+    publish_many((struct publication){0}, 6);
+    delete_many("old", TRASH_BINS_KEPT - 1, 2);
+    const struct trash_forecast f = trash_forecast(w.b, &(struct trash_arrival){.counts = {1}});
+    ck_assert(f.displaces && f.lost == 0);
+    ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"),
+                                 &(struct bulk){.states = BULK_STATE_WAITING}, false, &result),
+                     ST_OK);
+    run_for(100, 10);
+    ck_assert_uint_eq(w.state->trash.bins.count, TRASH_BINS_KEPT);
+    ck_assert_uint_eq(count_of("demo"), 1);
+    ck_assert_str_eq(last_eviction(), "");
+}
+END_TEST
+
+START_TEST(the_fewest_and_then_the_oldest_go_and_one_event_a_minute_counts_them)
+{
+    delete_many("old", TRASH_BINS_KEPT, 2);
+    ck_assert_uint_eq(trash_forecast(w.b, &(struct trash_arrival){.counts = {1}}).lost, 1);
+    ck_assert_uint_eq(trash_forecast(w.b, &(struct trash_arrival){.counts = {2}}).lost, 0);
+    delete_backlog("equal", 2);
+    ck_assert_uint_eq(count_of("old0"), 0);
+    const char first[] = "\"count\":2,\"bin\":\"_amqp.trash.1\",\"bound\":\"bins\",\"others\":0";
+    ck_assert_str_eq(last_eviction(), first);
+    delete_backlog("smaller", 1);
+    delete_backlog("larger", 3);
+    ck_assert_uint_eq(count_of("smaller") + count_of("old1"), 0);
+    world_fail_over(&w);
+    run_for(EVICTION_REPORT_EVERY_MS / 2, 1000);
+    ck_assert_str_eq(last_eviction(), first);
+    run_for(EVICTION_REPORT_EVERY_MS, 1000);
+    ck_assert_ptr_eq(strstr(last_eviction(), "\"count\":3"), last_eviction());
+}
+END_TEST
+
+START_TEST(a_burst_of_empty_deletions_displaces_no_bin_with_messages)
+{
+    delete_many("full", TRASH_BINS_KEPT - 1, 1);
+    delete_many("empty", 10000, 0);
+    delete_backlog("last", 1);
+    run_for(200, 10);
+    uint64_t messages = 0;
+    BIN_FOREACH (bin, w.state)
+        messages += bin->counts.messages;
+    ck_assert_uint_eq(messages, TRASH_BINS_KEPT);
+    ck_assert_uint_eq(w.state->trash.bins.count, 2 * TRASH_BINS_KEPT);
+    const struct queue *oldest = trash_bin_from(w.state, BIN_FIRST_NUMBER + TRASH_BINS_KEPT - 1);
+    ck_assert_str_eq(oldest->bin->source_name, "empty9000");
+    ck_assert_str_eq(last_eviction(), "");
+}
+END_TEST
+
+START_TEST(the_forecast_counts_resident_messages)
+{
+    const struct trash_arrival arrival = {.counts = {600}, .resident_bytes = 60000000};
+    set_space(200000000, 200000000);
+    ck_assert_uint_ge(trash_forecast(w.b, &arrival).excess_bytes, 10000000);
+    set_space(400000000, 400000000);
+    ck_assert_uint_eq(trash_forecast(w.b, &arrival).excess_bytes, 0);
+}
+END_TEST
+
+START_TEST(the_shortage_of_one_member_evicts_only_if_it_lasts)
+{
+    const int64_t plenty_bytes = INT64_C(1) << 40;
+    delete_backlog("lost", BACKLOG);
+    for (unsigned i = 0; i < 3; i++) {
+        set_space(plenty_bytes, 0);
+        run_for(TRASH_SHORTAGE_MS / 2, 1000);
+        set_space(plenty_bytes, plenty_bytes);
+        run_for(100, 10);
+    }
+    ck_assert_uint_eq(count_of("lost"), BACKLOG);
+    set_space(plenty_bytes, 0);
+    run_for(TRASH_SHORTAGE_MS + 2000, 1000);
+    ck_assert_uint_eq(w.state->trash.file_bytes, 0);
+    ck_assert_ptr_nonnull(strstr(last_eviction(), "\"bound\":\"disk\""));
+}
+END_TEST
+
+START_TEST(a_running_restore_keeps_its_bins)
+{
+    delete_backlog("lost", BACKLOG);
+    delete_backlog("other", BACKLOG);
+    const struct queue *bin = trash_bin_from(w.state, 0);
+    const struct task_spec spec = {
+        .kind = TASK_RESTORE, .bin = bin, .last_bin = bin->number, .rate = BACKLOG};
+    ck_assert_uint_eq(broker_start_task(w.b, demo(), &spec), 0);
+    set_space(0, 0);
+    broker_set_disk_space(w.b, false);
+    run_for(100, 10);
+    ck_assert_uint_eq(count_of("other"), 0);
+    broker_set_free_space(w.b, STORE_BACKLOG, (struct disk_space){});
+    broker_set_disk_space(w.b, true);
+    run_for(5000, 5);
+    consume_in_order(0, BACKLOG);
+}
+END_TEST
+
 Suite *
 suite_trash(void)
 {
@@ -220,9 +390,21 @@ suite_trash(void)
     tcase_add_test(tc, a_bin_ends_after_eight_days);
     tcase_add_test(tc, the_largest_source_yields_to_a_filling_disk);
     tcase_add_test(tc, many_short_lived_queues_do_not_displace_an_old_one);
-    tcase_add_test(tc, a_queue_that_is_purged_every_minute_does_not_displace_a_younger_one);
+    tcase_add_test(tc, a_queue_that_is_purged_every_minute_does_not_displace_a_larger_bin);
     tcase_add_test(tc, the_bin_of_a_rule_stops_at_its_size_and_counts_what_it_misses);
     tcase_add_test(tc, a_bin_is_paged_out_before_a_queue);
+    tcase_add_test(
+        tc, the_week_before_the_raise_survives_a_failover_and_begins_again_after_a_downgrade);
+    TCase *evictions = tcase_create("evictions");
+    tcase_add_checked_fixture(evictions, setup_current, teardown);
+    tcase_set_timeout(evictions, 120);
+    tcase_add_test(evictions, old_drops_go_before_a_smaller_purge_and_in_silence);
+    tcase_add_test(evictions, the_fewest_and_then_the_oldest_go_and_one_event_a_minute_counts_them);
+    tcase_add_test(evictions, a_burst_of_empty_deletions_displaces_no_bin_with_messages);
+    tcase_add_test(evictions, the_forecast_counts_resident_messages);
+    tcase_add_test(evictions, the_shortage_of_one_member_evicts_only_if_it_lasts);
+    tcase_add_test(evictions, a_running_restore_keeps_its_bins);
+    suite_add_tcase(suite, evictions);
     suite_add_tcase(suite, own);
     suite_add_tcase(suite, tc);
     return suite;
