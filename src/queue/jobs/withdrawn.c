@@ -148,12 +148,19 @@ job_new(const struct withdrawn_fields *fields)
     return job;
 }
 
+uint64_t
+withdrawn_cost_bytes(const struct withdrawn_job *job)
+{
+    static_assert(sizeof *job <= WITHDRAWN_COST_BYTES);
+    return WITHDRAWN_COST_BYTES + job->fields.key.size;
+}
+
 /* Charges an entry if sign is 1, and refunds it if sign is UINT64_MAX. An entry is smaller than the
  * message whose place it takes, so it needs no admission. */
 static void
 charge(struct queue *q, const struct withdrawn_job *job, uint64_t sign)
 {
-    uint64_t bytes = sign * (sizeof *job + job->fields.key.size);
+    uint64_t bytes = sign * withdrawn_cost_bytes(job);
     q->state->jobs_bytes += bytes;
     account_add(q->accounts, q->tenant->account, ACCOUNT_DEDUPS, bytes);
 }

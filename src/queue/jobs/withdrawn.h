@@ -20,6 +20,9 @@
 #include "queue/jobs/withdrawn_fields.h"
 #include "queue/state.h"
 
+/* The charge for an entry, without its key. */
+#define WITHDRAWN_COST_BYTES 224
+
 struct undo_record;
 
 /* An entry is immutable, and valid until it is replaced or ended. */
@@ -59,6 +62,9 @@ uint64_t withdrawn_count_key(const struct queue *q, struct slice key, uint64_t m
 
 /* Returns an entry for which m waits because it is its successor, or NULL. */
 const struct withdrawn_job *withdrawn_predecessor(const struct message *m);
+
+/* Returns what the entry costs the account of its queue. */
+uint64_t withdrawn_cost_bytes(const struct withdrawn_job *job);
 
 /* Applies a WITHDRAWN_SET record, which adds or replaces an entry. Ignores an unknown session,
  * because an operator may have skipped an earlier record. */

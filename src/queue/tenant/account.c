@@ -6,6 +6,7 @@
 #include "queue/backlog/backlog.h"
 #include "queue/jobs/job_index.h"
 #include "queue/jobs/schedule.h"
+#include "queue/jobs/withdrawn.h"
 #include "queue/message/dedup.h"
 #include "queue/message/producer.h"
 #include "queue/snapshot/digest.h"
@@ -261,6 +262,9 @@ recount_queue(struct accounts *all, const struct queue *q)
                     DEDUP_COST_BYTES);
     if (q->jobs != NULL)
         recount_jobs(all, q->jobs);
+    for (const struct withdrawn_job *job = withdrawn_first(q, 0); job != NULL;
+         job = withdrawn_next(job))
+        account_add(all, q->tenant->account, ACCOUNT_DEDUPS, withdrawn_cost_bytes(job));
     for (const struct producer *p = NULL; (p = producer_next(q, p)) != NULL;) {
         account_add(all, p->account, ACCOUNT_PRODUCERS, PRODUCER_COST_BYTES);
         account_add(all, p->account, ACCOUNT_WINDOWS,
