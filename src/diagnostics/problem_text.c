@@ -405,7 +405,8 @@ explain_wait(uint64_t wait, uint64_t peer, struct bytes *out)
                      " has not answered.",
                      peer);
         return "Start that member, or look for peer.unreachable in the waiting node's "
-               "log. If that member is gone for good, see STARTING WITHOUT DATA in "
+               "log. If that member is a standby, 'holdfastctl cluster remove ID' on the leader "
+               "ends the wait. If it is gone for good, see STARTING WITHOUT DATA in "
                "holdfast-cluster(7). After a restore, you can stop the nodes and start again on "
                "one host with "
                "'holdfastctl setup restore FILE HOST' (docs/operations/backup.md).";

@@ -424,6 +424,11 @@ choose_members(const struct options *o,
                         "%s was invited, and %s does not show whether it has joined: name all "
                         "hosts after the backup",
                         d->nodes.nodes[d->member_count].host, d->path);
+    else if (d->nodes.count % 2 == 0)
+        code = ctl_fail(o, CTL_USAGE,
+                        "%s lists %zu hosts, so one may be a standby: name the hosts of the "
+                        "voters after the backup",
+                        d->path, (size_t)d->nodes.count);
     else
         *hosts = d->nodes;
     if (code == CTL_DONE)
@@ -635,7 +640,8 @@ invite(const struct options *o, struct setup_dir *d, size_t index)
                      node->id);
         put_install(d, node, "", &text);
         bytes_printf(&text,
-                     "\n\nThen add the node, or let it replace a member:\n"
+                     "\n\nThen add the node (with --standby, it gets no vote), or let it replace a "
+                     "member:\n"
                      "  holdfastctl --context %s cluster add %" PRIu64 " %s\n"
                      "  holdfastctl --context %s cluster replace OLD-ID %" PRIu64 " %s",
                      d->context, node->id, address, d->context, node->id, address);

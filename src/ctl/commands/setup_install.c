@@ -762,8 +762,8 @@ apply_to_service(struct install *in)
     return code;
 }
 
-/* Returns true if the new node reports on its control socket that it serves clients. An open port
- * does not show that, because the ports also answer health checks. */
+/* Returns true if the new node reports on its control socket that it serves clients or is a standby.
+ * An open port does not show that, because the ports also answer health checks. */
 static bool
 is_ready(const struct install *in)
 {
@@ -774,7 +774,8 @@ is_ready(const struct install *in)
     local.socket = path;
     ctl_silence(&local, true);
     bool is_serving = control_request(&local, WORDS("cluster", "status"), &status) == CTL_DONE &&
-                      reply_bool(&status.fields, "ready");
+                      (reply_bool(&status.fields, "ready") ||
+                       slice_equal_text(reply_text(&status.fields, "member"), "standby"));
     ctl_silence(&local, false);
     control_reply_fini(&status);
     return is_serving;

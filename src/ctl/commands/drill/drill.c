@@ -116,7 +116,7 @@ rotate_leadership(struct drill *d)
     const struct drill_cluster *c = &d->cluster;
     enum ctl_exit code = await_probes(d);
     for (size_t i = 0; i < c->count && code == CTL_DONE; i++)
-        if (c->nodes[i].is_voter && c->nodes[i].id != c->first_leader)
+        if (c->nodes[i].id != c->first_leader)
             code = transfer_to(d, c->nodes[i].id);
     if (code == CTL_DONE && d->transfer_count == 0)
         ctl_note(d->o, "the cluster has only one voter, so it cannot fail over");
@@ -200,16 +200,15 @@ put_nodes(struct drill *d, struct json_writer *w, struct bytes *text)
         struct tally_sum s = sum_of(d, i);
         json_object_begin(w, NULL);
         json_put_u64(w, "id", n->id);
-        json_put_bool(w, "voter", n->is_voter);
+        json_put_bool(w, "voter", true);
         json_put_u64(w, "sent", s.sent);
         json_put_u64(w, "longest_confirm_ms", s.confirm_ms);
         json_put_bool(w, "disconnected", was_disconnected);
         json_object_end(w);
-        bytes_printf(text,
-                     "node %" PRIu64 "%s: %" PRIu64 " probe%s, slowest confirmation %" PRIu64
-                     " ms%s\n",
-                     n->id, n->is_voter ? "" : " (standby)", s.sent, plural(s.sent), s.confirm_ms,
-                     was_disconnected ? ", lost a connection" : "");
+        bytes_printf(
+            text, "node %" PRIu64 ": %" PRIu64 " probe%s, slowest confirmation %" PRIu64 " ms%s\n",
+            n->id, s.sent, plural(s.sent), s.confirm_ms,
+            was_disconnected ? ", lost a connection" : "");
     }
     json_array_end(w);
 }
@@ -281,13 +280,10 @@ may_lose_volatile(const struct drill *d)
 {
     char question[128];
     uint64_t count = d->cluster.volatile_messages;
-    size_t voters = 0;
-    for (size_t i = 0; i < d->cluster.count; i++)
-        voters += d->cluster.nodes[i].is_voter;
     (void)snprintf(question, sizeof question,
                    "The drill would lose %" PRIu64 " message%s of durability 0. Continue?", count,
                    plural(count));
-    return count == 0 || voters < 2 || d->o->is_watch || ctl_confirm(d->o, question);
+    return count == 0 || d->cluster.count < 2 || d->o->is_watch || ctl_confirm(d->o, question);
 }
 
 enum ctl_exit

@@ -106,8 +106,12 @@ drill_check_health(struct drill_cluster *c)
     enum ctl_exit code = request(c, WORDS("cluster", "members"));
     if (code != CTL_DONE)
         return code;
+    uint64_t standbys[LIMIT_PEERS];
+    size_t standby_count = 0;
     for (struct slice rest = reply_array(&c->reply.fields, "members"); next_element(c, &rest);)
-        if (!reply_bool(&c->reply.fields, "connected"))
+        if (has_text(&c->reply.fields, "role", "standby") && standby_count < LIMIT_PEERS)
+            standbys[standby_count++] = reply_u64(&c->reply.fields, "id");
+        else if (!reply_bool(&c->reply.fields, "connected"))
             return ctl_fail(&c->o, CTL_REFUSED,
                             UNHEALTHY "node %" PRIu64 " is not connected" UNHEALTHY_ADVICE,
                             reply_u64(&c->reply.fields, "id"));
@@ -123,7 +127,10 @@ drill_check_health(struct drill_cluster *c)
         if (json_find(&c->reply.fields, "node") != NULL)
             (void)snprintf(node, sizeof node, "node %" PRIu64 ": ",
                            reply_u64(&c->reply.fields, "node"));
-        if (is_risk(&c->reply.fields))
+        bool is_of_standby = false;
+        for (size_t i = 0; i < standby_count; i++)
+            is_of_standby |= standbys[i] == reply_u64(&c->reply.fields, "node");
+        if (!is_of_standby && is_risk(&c->reply.fields))
             return ctl_fail(&c->o, CTL_REFUSED, UNHEALTHY "%s%.*s" UNHEALTHY_ADVICE, node,
                             (int)text.size, (const char *)text.data);
         listed++;
@@ -215,8 +222,9 @@ drill_find_nodes(struct drill_cluster *c)
     struct drill_node connected[LIMIT_PEERS];
     size_t count = 0;
     while (count < LIMIT_PEERS && next_element(c, &rest)) {
-        struct drill_node n = {.id = reply_u64(&c->reply.fields, "id"),
-                               .is_voter = !has_text(&c->reply.fields, "role", "standby")};
+        struct drill_node n = {.id = reply_u64(&c->reply.fields, "id")};
+        if (has_text(&c->reply.fields, "role", "standby"))
+            continue; /* It serves no clients, and cannot lead. */
         if (!read_address(&c->reply.fields, "address", &n.address)) /* A single node needs none. */
             n.address = (struct dial_address){.host = "localhost"};
         if (reply_bool(&c->reply.fields, "connected"))

@@ -13,7 +13,6 @@
 
 struct drill_node {
     uint64_t id;
-    bool is_voter;
     struct dial_address address; /* The WebSocket listener. */
     struct fingerprint certificate;
 };
