@@ -180,8 +180,37 @@ START_TEST(an_addition_ends_only_when_no_member_lacks_a_segment)
     struct rlog_change change = {.target = RLOG_TARGET_VOTER, .id = 2, .is_needed = true};
     ck_assert_int_eq(rlog_change_next(&leader, &now, NOW_INDEX, &change, &next),
                      RLOG_CHANGE_NEEDED);
-    change.target = RLOG_TARGET_STANDBY;
+}
+END_TEST
+
+START_TEST(a_standby_gets_no_vote_while_it_lacks_a_segment)
+{
+    struct rlog_change change = {.target = RLOG_TARGET_STANDBY, .id = 4, .address = "four:1"};
+    change.is_needed = true;
+    ck_assert_int_eq(rlog_change_next(&leader, &now, NOW_INDEX, &change, &next), RLOG_CHANGE_STEP);
+    commit_next(4, 1000);
     ck_assert_int_eq(rlog_change_next(&leader, &now, NOW_INDEX, &change, &next), RLOG_CHANGE_DONE);
+    change.target = RLOG_TARGET_VOTER;
+    ck_assert_int_eq(rlog_change_next(&leader, &now, NOW_INDEX, &change, &next),
+                     RLOG_CHANGE_NEEDED);
+}
+END_TEST
+
+START_TEST(a_voter_is_demoted_only_if_the_others_can_continue)
+{
+    const struct rlog_change needed = {.target = RLOG_TARGET_STANDBY, .id = 2, .is_needed = true};
+    ck_assert_int_eq(rlog_change_next(&leader, &now, NOW_INDEX, &needed, &next),
+                     RLOG_CHANGE_NEEDED);
+    ck_assert_int_eq(step(RLOG_TARGET_STANDBY, 1, NULL), RLOG_CHANGE_LEADS);
+    leader.peers[1].is_connected = false;
+    ck_assert_int_eq(step(RLOG_TARGET_STANDBY, 2, NULL), RLOG_CHANGE_TOO_FEW);
+    for (uint64_t id = 3; id >= 2; id--) {
+        ck_assert_int_eq(step(RLOG_TARGET_STANDBY, id, NULL), RLOG_CHANGE_STEP);
+        ck_assert(!rlog_members_find(&next, id)->is_voter);
+        now = next;
+        ck_assert_int_eq(step(RLOG_TARGET_STANDBY, id, NULL), RLOG_CHANGE_DONE);
+    }
+    ck_assert_int_eq(step(RLOG_TARGET_STANDBY, 1, NULL), RLOG_CHANGE_IMPOSSIBLE);
 }
 END_TEST
 
@@ -290,6 +319,8 @@ suite_change(void)
     tcase_add_test(steps, the_leader_and_the_last_voter_cannot_be_removed);
     tcase_add_test(steps, a_node_that_is_needed_stays_even_if_it_is_down);
     tcase_add_test(steps, an_addition_ends_only_when_no_member_lacks_a_segment);
+    tcase_add_test(steps, a_standby_gets_no_vote_while_it_lacks_a_segment);
+    tcase_add_test(steps, a_voter_is_demoted_only_if_the_others_can_continue);
     tcase_add_test(steps, addresses_are_checked_and_can_be_changed);
     tcase_add_test(steps, an_address_changes_only_if_the_other_voters_are_a_quorum);
     tcase_add_test(steps, the_only_voter_can_change_its_address);

@@ -232,11 +232,11 @@ drop_positions(struct rig *rig, struct rig_frame *f)
     return f->kind != RLOG_FRAME_POSITION || rig->nodes[f->from].role != RLOG_LEADER;
 }
 
-/* Proposes the next step of a removal if there is one, and returns the state of the removal. */
+/* Proposes the next step of a change if there is one, and returns the state of the change. */
 static enum rlog_change_state
-remove_step(struct rig_node *leader, uint64_t id)
+change_step(struct rig_node *leader, enum rlog_target_role target, uint64_t id)
 {
-    const struct rlog_change change = {.target = RLOG_TARGET_REMOVED, .id = id};
+    const struct rlog_change change = {.target = target, .id = id};
     struct rlog_status status = rig_status(leader);
     struct rlog_members now;
     struct rlog_members next;
@@ -261,7 +261,7 @@ removal_during_rejoin(void)
     rig_converge(rig, submit_some(leader, 5), 3000);
     rig_run(rig, 100);
     ck_assert(rig_status(&rig->nodes[rejoining]).is_recovering);
-    ck_assert_int_ne(remove_step(leader, healthy), RLOG_CHANGE_BUSY);
+    ck_assert_int_ne(change_step(leader, RLOG_TARGET_REMOVED, healthy), RLOG_CHANGE_BUSY);
     rig_run(rig, 100);
     rig_stop(rig, leader->id, false, true);
     rig->watch = NULL;
@@ -269,8 +269,9 @@ removal_during_rejoin(void)
     rig_run(rig, 5000);
     leader = leader->role == RLOG_LEADER ? leader : &rig->nodes[healthy];
     /* The rejoining node has caught up by now, and counts again. */
-    bool ok = leader->role == RLOG_LEADER &&
-              remove_step(leader, 6 - rejoining - leader->id) == RLOG_CHANGE_STEP;
+    bool ok =
+        leader->role == RLOG_LEADER &&
+        change_step(leader, RLOG_TARGET_REMOVED, 6 - rejoining - leader->id) == RLOG_CHANGE_STEP;
     rig_free(rig);
     return ok;
 }
@@ -278,6 +279,31 @@ removal_during_rejoin(void)
 START_TEST(a_removal_during_a_rejoin_leaves_voters_that_can_elect_a_leader)
 {
     scenario_check(removal_during_rejoin, BROKEN_ELECTABLE);
+}
+END_TEST
+
+/* One follower is down, and the operator tries to demote the other. */
+static bool
+demotion_beside_a_stopped_voter(void)
+{
+    struct rig *rig = rig_new(3);
+    start_all(rig);
+    struct rig_node *leader = rig_leader(rig, 5000);
+    uint64_t stopped = leader->id % 3 + 1;
+    rig_converge(rig, submit_some(leader, 5), 3000);
+    rig_stop(rig, stopped, false, true);
+    rig_run(rig, 100);
+    ck_assert_int_ne(change_step(leader, RLOG_TARGET_STANDBY, stopped % 3 + 1), RLOG_CHANGE_BUSY);
+    uint64_t index = submit_some(leader, 1);
+    rig_run(rig, 3000);
+    bool ok = rig_status(leader).commit_index >= index;
+    rig_free(rig);
+    return ok;
+}
+
+START_TEST(a_demotion_leaves_voters_that_can_commit)
+{
+    scenario_check(demotion_beside_a_stopped_voter, BROKEN_DEMOTE);
 }
 END_TEST
 
@@ -311,7 +337,8 @@ START_TEST(the_leader_learns_from_acknowledgements_that_a_voter_has_recovered)
     start_all(rig);
     struct rig_node *leader = rig_leader(rig, 5000);
     rig_converge(rig, submit_some(leader, 5), 3000);
-    ck_assert_int_eq(remove_step(leader, leader->id % 3 + 1), RLOG_CHANGE_STEP);
+    ck_assert_int_eq(change_step(leader, RLOG_TARGET_REMOVED, leader->id % 3 + 1),
+                     RLOG_CHANGE_STEP);
     rig_free(rig);
 }
 END_TEST
@@ -536,6 +563,7 @@ suite_rejoin(void)
     tcase_add_test(t, rejoining_ends_at_a_synced_commit_of_the_leaders_own_term);
     tcase_add_test(t, a_restart_while_rejoining_keeps_the_strict_rules);
     tcase_add_loop_test(t, any_node_can_rejoin_and_catch_up, 0, 2);
+    tcase_add_test(t, a_demotion_leaves_voters_that_can_commit);
     tcase_add_test(t, a_removal_during_a_rejoin_leaves_voters_that_can_elect_a_leader);
     tcase_add_test(t, the_leader_learns_from_acknowledgements_that_a_voter_has_recovered);
     tcase_add_loop_test(t, leadership_is_not_transferred_to_a_rejoining_node, 0, 2);
