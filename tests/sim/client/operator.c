@@ -1,4 +1,4 @@
-/* A simulated operator that adds and removes nodes one at a time, with the same steps
+/* A simulated operator that adds, demotes and removes nodes one at a time, with the same steps
  * as the server (raft/change.h). A new node starts with an empty data directory. A
  * removed node keeps running for a while, and then its data is deleted.
  *
@@ -13,17 +13,18 @@
 #include <stdio.h>
 #include <string.h>
 
-#define CHANGES_MAX 8
+#define CHANGES_MAX 12
 
 struct target {
     uint32_t node;
-    bool is_removal;
+    enum rlog_target_role role;
 };
 
 struct sim_operator {
     /* The requested changes, of which the first is in progress. */
     struct target changes[CHANGES_MAX];
     uint32_t count;
+    uint64_t resume_us; /* A demoted node remains a standby until this time. */
     /* When a removed node's process ends, or 0. */
     uint64_t leave_us[SIM_NODES_MAX + 1];
 };
@@ -58,7 +59,7 @@ members_then(const struct sim *s)
     for (uint32_t i = 1; i <= s->node_count; i++)
         count += s->nodes[i].is_member;
     for (uint32_t i = 0; i < o->count; i++) {
-        if (o->changes[i].is_removal)
+        if (o->changes[i].role == RLOG_TARGET_REMOVED)
             count--;
         else if (!s->nodes[o->changes[i].node].is_member)
             count++;
@@ -67,11 +68,11 @@ members_then(const struct sim *s)
 }
 
 static bool
-target(struct sim_operator *o, uint32_t node, bool is_removal)
+target(struct sim_operator *o, uint32_t node, enum rlog_target_role role)
 {
     if (o->count == CHANGES_MAX)
         return false;
-    o->changes[o->count++] = (struct target){.node = node, .is_removal = is_removal};
+    o->changes[o->count++] = (struct target){.node = node, .role = role};
     return true;
 }
 
@@ -80,7 +81,7 @@ sim_operator_request(struct sim *s, enum fault_kind kind, const struct sim_node 
 {
     struct sim_operator *o = s->operator;
     bool is_removal = kind != FAULT_GROW;
-    if (!s->options.has_members || o->count + 2 > CHANGES_MAX)
+    if (!s->options.has_members || o->count + 4 > CHANGES_MAX)
         return false;
     /* While a corrupt file is unnoticed, the removed node could have the only intact copy. */
     if (is_removal &&
@@ -88,12 +89,16 @@ sim_operator_request(struct sim *s, enum fault_kind kind, const struct sim_node 
         return false;
     if (kind != FAULT_SHRINK) {
         uint32_t spare = find_spare(s);
-        if (spare == 0 || !target(o, spare, false))
+        if (spare == 0 || !target(o, spare, RLOG_TARGET_VOTER))
             return false;
     } else if (members_then(s) <= 1) {
         return false;
     }
-    return !is_removal || target(o, n->id, true);
+    /* Some nodes first serve as standbys, and some of those get their vote back. */
+    if (is_removal && sim_chance(s, 400) && target(o, n->id, RLOG_TARGET_STANDBY) &&
+        sim_chance(s, 500))
+        (void)target(o, n->id, RLOG_TARGET_VOTER);
+    return !is_removal || target(o, n->id, RLOG_TARGET_REMOVED);
 }
 
 bool
@@ -230,7 +235,9 @@ static void
 finish(struct sim *s)
 {
     const struct target *w = &s->operator->changes[0];
-    if (w->is_removal) {
+    if (w->role == RLOG_TARGET_STANDBY)
+        s->operator->resume_us = s->now_us + sim_range(s, 1, 7000000);
+    if (w->role == RLOG_TARGET_REMOVED) {
         s->nodes[w->node].is_member = false;
         s->operator->leave_us[w->node] =
             s->now_us +(sim_chance(s, 300) ? 1 : sim_range(s, 10000, 1500000));
@@ -263,10 +270,10 @@ advance(struct sim *s)
     struct rlog_members now;
     struct rlog_members next;
     char address[32];
-    struct rlog_change change = {.target = w->is_removal ? RLOG_TARGET_REMOVED : RLOG_TARGET_VOTER,
-                                 .id = w->node,
-                                 .address = w->is_removal ? NULL : address};
-    if (!w->is_removal && !s->nodes[w->node].is_member) {
+    bool is_removal = w->role == RLOG_TARGET_REMOVED;
+    struct rlog_change change = {
+        .target = w->role, .id = w->node, .address = is_removal ? NULL : address};
+    if (!is_removal && !s->nodes[w->node].is_member) {
         bring_up(s, &s->nodes[w->node]);
         return;
     }
@@ -279,16 +286,12 @@ advance(struct sim *s)
      * directly after the step would. */
     if (leader->unnoticed_losses != 0)
         return;
-    /* As in 'cluster add', an addition is complete only when the new node has the backlog files
-     * too. */
-    change.is_needed = w->is_removal
-                           ? storage_needs(leader->replica, w->node)
-                           : storage_find_lack(leader->replica, STORE_BACKLOG, 0).node != 0;
+    change.is_needed = storage_find_change_lack(leader->replica, &change).node != 0;
     uint64_t index = rlog_newest_members(r, &now);
     enum rlog_change_state state = rlog_change_next(&log, &now, index, &change, &next);
     if (state == RLOG_CHANGE_DONE)
         finish(s);
-    else if (state == RLOG_CHANGE_STEP && (!w->is_removal || may_give_up_files(s, &log, w->node)))
+    else if (state == RLOG_CHANGE_STEP && (!is_removal || may_give_up_files(s, &log, w->node)))
         propose(s, leader, &next);
     else if (state == RLOG_CHANGE_LEADS &&
              replica_transfer(leader->replica, 0, sim_node_now_ms(s)) == ST_OK && !leader->is_dying)
@@ -301,12 +304,13 @@ sim_operator_event(struct sim *s)
     const struct sim_operator *o = s->operator;
     clear_away(s);
     /* No new change starts after the fault phase. */
-    if (s->is_healed && o->count > 0 &&
-        (o->changes[0].is_removal || s->nodes[o->changes[0].node].is_member))
+    if (s->is_healed && o->count > 0 && o->changes[0].role == RLOG_TARGET_STANDBY)
+        s->operator->changes[0].role = RLOG_TARGET_VOTER;
+    if (s->is_healed && o->count > 0 && s->nodes[o->changes[0].node].is_member)
         s->operator->count = 1;
     else if (s->is_healed)
         s->operator->count = 0;
-    if (o->count > 0)
+    if (o->count > 0 && (s->is_healed || s->now_us >= o->resume_us))
         advance(s);
     sim_push(s, s->now_us + sim_range(s, 20000, 120000),
              &(struct sim_event){.type = EVENT_OPERATOR});
