@@ -20,9 +20,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define CHECK_MS 10
+#define CHECK_MIN_NS 20'000 /* The first interval of the periodic check, which then doubles. */
+#define CHECK_MAX_NS 50'000'000
 /* After a signal, the reader has this long to take the bytes. It is below the library's grace period. */
-#define GRACE_MS 500
+#define GRACE_MS     500
 
 static mode_t
 output_mode(void)
@@ -114,11 +115,20 @@ write_part(const struct reader_watch *r, struct slice data)
     return write(STDOUT_FILENO, data.data, min_u64(data.size, PIPE_BUF));
 }
 
+static void
+wait_for_event(const struct reader_watch *r, uint64_t timeout_ns)
+{
+    struct pollfd events = {.fd = r->epoll_fd, .events = POLLIN};
+    if (ppoll(&events, 1, &(struct timespec){.tv_nsec = (long)timeout_ns}, NULL) > 0)
+        (void)epoll_wait(r->epoll_fd, &(struct epoll_event){}, 1, 0);
+}
+
 enum reader_result
 reader_hand_over(struct reader_watch *r, struct slice data, uint64_t start_timeout_ms)
 {
     uint64_t written_ms = now_monotonic_ms();
     uint64_t stop_ms = UINT64_MAX;
+    uint64_t check_ns = CHECK_MIN_NS;
     for (;;) { /* Ends when the reader takes the data or closes its end, or after a signal. */
         const int unread = count_unread(r);
         if (unread < 0)
@@ -140,8 +150,10 @@ reader_hand_over(struct reader_watch *r, struct slice data, uint64_t start_timeo
         if (size > 0) {
             data = slice_of(data.data + size, data.size - (size_t)size);
             written_ms = now_ms;
+            check_ns = CHECK_MIN_NS;
         } else {
-            (void)epoll_wait(r->epoll_fd, &(struct epoll_event){}, 1, CHECK_MS);
+            wait_for_event(r, check_ns);
+            check_ns = min_u64(2 * check_ns, CHECK_MAX_NS);
         }
     }
 }

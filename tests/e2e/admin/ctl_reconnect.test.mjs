@@ -43,6 +43,31 @@ function start(...args) {
   return run;
 }
 
+test("sub acknowledges exactly what a stalled reader has taken, across a failover", { timeout: 120000 }, async () => {
+  const pub = start("pub", "-");
+  pub.child.stdin.end("1\n2\n3\n4\n5\n");
+  assert.equal(await pub.ended, 0, pub.errors);
+  const reader = '{ read -r line; echo "$line"; read -r _ <&3; head -n 2; }';
+  const script = `exec 3<&0; "$0" sub "$@" | ${reader}`;
+  const shell = spawn("bash", ["-c", script, program("ctl", "holdfastctl"), ...there], {
+    env: { ...process.env, HOME: cluster.dir },
+  });
+  let [out, errors] = ["", ""];
+  shell.stdout.on("data", (data) => (out += data));
+  shell.stderr.on("data", (data) => (errors += data));
+  const ended = new Promise((done) => shell.on("close", done));
+  await until(() => out !== "");
+  const leader = await cluster.waitLeader();
+  await cluster.command("kill", String(leader));
+  await cluster.waitLeader(leader);
+  shell.stdin.end("\n");
+  await ended;
+  await cluster.command("start", String(leader));
+  assert.match(errors, /: 3 messages were acknowledged/);
+  const rest = start("sub", "--count", "2");
+  assert.deepEqual([await rest.ended, out, rest.lines], [0, "1\n2\n3\n", ["4", "5"]]);
+});
+
 for (const [how, back] of [
   ["kill", "start"],
   ["pause", "resume"],
