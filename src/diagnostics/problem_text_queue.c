@@ -16,6 +16,7 @@
 #include "diagnostics/consumers.h"
 #include "diagnostics/groups.h"
 #include "diagnostics/phrase.h"
+#include "diagnostics/policies.h"
 #include "diagnostics/reasons.h"
 #include "diagnostics/waits.h"
 #include "queue/fence.h"
@@ -196,8 +197,8 @@ explain_dead(struct problem_text *s, const struct problem_subject *of)
     bytes_put_text(&s->cause, "The queue contains the dead letters of another queue.");
     if (f->forwarded_ms != 0 && !f->is_subscription_dlq) {
         advise(s, of,
-               "Return them with 'holdfastctl dlq redrive --queue NAME --all', or delete them "
-               "with 'holdfastctl msg purge --queue NAME'.");
+               "Return them with 'holdfastctl dlq redrive --queue NAME --all', or look at them "
+               "with 'holdfastctl msg search --queue NAME --filter origin=*'.");
         return;
     }
     const struct queue *source = dead_letter_source(of);
@@ -240,8 +241,8 @@ explain_contents(struct problem_text *s, const struct problem_subject *of)
         bytes_printf(&s->cause, "The queue consists mostly of %s whose delay has not ended.",
                      phrase_counted(max, "message").text);
         advise(s, of,
-               "Use shorter delays, or delete waiting and delayed messages with "
-               "'holdfastctl msg purge --queue NAME'.");
+               "Use shorter delays. 'holdfastctl msg search --queue NAME --state delayed' lists "
+               "the messages, and 'holdfastctl msg delete ID --queue NAME' deletes one.");
     } else if (max > 0 && max == f->in_flight) {
         bytes_printf(&s->cause, "The queue consists mostly of %s in flight.",
                      phrase_counted(max, "message").text);
@@ -454,7 +455,7 @@ rejected(struct problem_text *s, const struct problem_subject *of)
                      code);
         bytes_put_text(&s->cause, failure_text(code));
         advise(s, of,
-               "Find the publisher in 'holdfastctl connection list'. Unless it retries, the "
+               "Find the publisher in 'holdfastctl client list'. Unless it retries, the "
                "message is lost.");
     }
 }
@@ -641,6 +642,8 @@ dead_letters(struct problem_text *s, const struct problem_subject *of)
                      is_one ? "A message was" : "Messages were");
         bytes_printf(&s->cause, "%s moved to the queue named by the dead-letter-queue setting.",
                      is_one ? "It was" : "They were");
+        bytes_printf(&s->cause, " That queue now has %s from this one.",
+                     phrase_counted(of->queue->dead_elsewhere, "dead letter").text);
         advise_redrive(s, of, of->queue->dead_elsewhere);
         return;
     }
@@ -893,16 +896,23 @@ static void
 blame_policy(struct problem_text *s, const struct queue *q, struct slice name)
 {
     const struct slice host = virtual_host_of(q->name);
-    bool is_user = policy_find(q->state, POLICY_OF_USER, host, name) != NULL;
-    bool is_operator = !is_user && policy_find(q->state, POLICY_OF_OPERATOR, host, name) != NULL;
+    const struct stored_policy *policy = policy_find(q->state, POLICY_OF_USER, host, name);
+    if (policy == NULL)
+        policy = policy_find(q->state, POLICY_OF_OPERATOR, host, name);
+    bool is_operator = policy != NULL && policy->fields.kind == POLICY_OF_OPERATOR;
     bytes_printf(&s->cause, " The rule came from the %spolicy '", is_operator ? "operator " : "");
     printable_put_inline(&s->cause, name);
-    bytes_put_text(&s->cause, is_user || is_operator ? "'." : "', which no longer exists.");
-    if (!is_user && !is_operator) {
+    bytes_put_text(&s->cause, policy != NULL ? "'." : "', which no longer exists.");
+    if (policy == NULL) {
         bytes_printf(&s->next, "Check the settings in 'holdfastctl queue show %s'", q->name);
         return;
     }
+    /* The command replaces the whole policy, which would otherwise reach further queues. */
     bytes_put_text(&s->next, "Correct the policy with 'holdfastctl policy set POLICY PATTERN JSON");
+    if (policy->fields.apply_to != APPLY_TO_ALL)
+        bytes_printf(&s->next, " --apply-to %s", policy_scope_name(policy->fields.apply_to));
+    if (policy->fields.priority != 0)
+        bytes_printf(&s->next, " --priority %" PRId32, policy->fields.priority);
     if (host.size > 0)
         bytes_printf(&s->next, " --vhost %.*s", (int)host.size, (const char *)host.data);
     bytes_put_text(&s->next, is_operator ? " --operator'" : "'");

@@ -399,7 +399,7 @@ enum failure_kind {
       "list' shows that its import has finished.") \
     X(FAILURE_FORMAT_VERSION, 683, 1, CONFLICT,                                        \
       "The request needs a higher format version. Upgrade all nodes, and then raise "  \
-      "the version with 'holdfastctl cluster format-version'.")                        \
+      "the version with 'holdfastctl cluster format-version N'.")                      \
     /* Temporary queues, topic subscribers and client ids of AMQP */                   \
     X(FAILURE_CLIENT_ID, 690, 1, REQUEST,                                              \
       "Another connection with this access key has the same container id (the JMS "    \

@@ -71,7 +71,10 @@ note_delivery(const struct notes *n, const uint64_t *v)
         v[SETTING_KEY_MODE] == KEY_MODE_ORDERED && setting_effective(v, SETTING_KEY_LIMIT) == 1;
     if (!key_mode_is_fair(v[SETTING_KEY_MODE]) && !is_one_at_a_time)
         note(n, SETTING_KEY_LIMIT, BIT(KEY_MODE),
-             " has no effect with this key-mode: set key-mode=auto");
+             v[SETTING_KEY_MODE] == KEY_MODE_NONE
+                 ? " has no effect with this key-mode: set key-mode=auto"
+                 : " has no effect in an ordered queue, which delivers one message of a key at a "
+                   "time: set key-limit=1");
     if (v[SETTING_DELIVERY_BURST] != 0 && v[SETTING_DELIVERY_RATE] == 0)
         note(n, SETTING_DELIVERY_BURST, BIT(DELIVERY_RATE),
              " has no effect without a rate: set one, such as delivery-rate=10/s");

@@ -430,7 +430,11 @@ apply(struct command *command,
     unsigned code = st == ST_OK && change->sub != NULL
                         ? broker_set_subscription(b, change->sub, &change->options)
                         : 0;
-    if (st == ST_CONFLICT && q->purpose == PURPOSE_HOLDING)
+    if (st == ST_EXISTS && q->settings[SETTING_KEY_MODE] == KEY_MODE_NONE)
+        command_fail(command, EXIT_REFUSED,
+                     "key-mode can be changed only while the queue is empty, except from none to "
+                     "auto. Use key-mode=auto to make a queue fair without emptying it");
+    else if (st == ST_CONFLICT && q->purpose == PURPOSE_HOLDING)
         command_refuse(command, FAILURE_IN_USE,
                        "%s holds the messages of a delayed exchange, so that setting is fixed. You "
                        "can set max-messages, max-messages-memory and expect-drops",
