@@ -9,6 +9,7 @@ tests_unit_test_store_SOURCES = \
 	tests/unit/store/main.c \
 	tests/unit/store/suites.h \
 	tests/unit/store/test_backlog.c \
+	tests/unit/store/test_complete_dir.c \
 	tests/unit/store/test_disk.c \
 	tests/unit/store/test_store.c
 tests_unit_test_store_LDADD = $(STORE_LIBS) $(UNIT_LIBS)

@@ -9,6 +9,7 @@ main(void)
     SRunner *runner = srunner_create(store_suite());
     srunner_add_suite(runner, backlog_store_suite());
     srunner_add_suite(runner, archive_disk_suite());
+    srunner_add_suite(runner, complete_dir_suite());
     srunner_run_all(runner, CK_NORMAL);
     int failed = srunner_ntests_failed(runner);
     srunner_free(runner);

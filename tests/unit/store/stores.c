@@ -160,6 +160,7 @@ poll_status(struct store_node *n)
         if (&n->all->nodes[i] != n && n->all->nodes[i].store != NULL)
             view->peers[view->peer_count++] = i + 1;
     view->has_all_peers = view->peer_count == STORES - 1;
+    view->is_standby = n->is_standby;
     view->index = n->index;
     view->peer_ahead = n->peer_ahead;
     view->eviction = n->eviction;

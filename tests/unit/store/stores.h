@@ -23,6 +23,7 @@ struct store_node {
     uint32_t receive_period_ms; /* If not 0, the node runs only at multiples of this time. */
     bool has_synced;
     /* The values of these fields in the views that the store receives. */
+    bool is_standby;
     uint64_t index;
     uint64_t peer_ahead;
     enum store_eviction eviction;

@@ -6,5 +6,6 @@
 Suite *store_suite(void);
 Suite *backlog_store_suite(void);
 Suite *archive_disk_suite(void);
+Suite *complete_dir_suite(void);
 
 #endif

@@ -534,6 +534,59 @@ START_TEST(a_full_node_keeps_a_file_that_is_newer_than_its_view)
 }
 END_TEST
 
+/* Makes node c a standby that installs a snapshot without any file, and that hears from its peers every
+ * round_trip_ms. */
+static void
+install_on_standby(uint32_t round_trip_ms)
+{
+    memfiles_clear(&c->files);
+    store_node_start(c);
+    c->is_standby = true;
+    store_node_install(c);
+    stores_run(&t, 0);
+    ck_assert(c->status.is_missing_needed);
+    a->receive_period_ms = b->receive_period_ms = round_trip_ms;
+}
+
+/* One chunk in each round trip would take 8 seconds for the large file, and 16 for the small ones. */
+START_TEST(a_distant_standby_fetches_many_chunks_in_each_round_trip)
+{
+    for (uint64_t id = 100; id < (_i == 0 ? 103 : 300); id++)
+        append(id, _i == 0 ? 8 : 1, _i == 0 ? 1000000 : 4000);
+    install_on_standby(80);
+    stores_run(&t, 1200);
+    assert_complete(c);
+    ck_assert(!c->status.is_missing_needed && !c->status.is_verifying_needed);
+    ck_assert_uint_eq(c->status.fetched_bytes_total, c->status.report.file_bytes);
+}
+END_TEST
+
+START_TEST(a_standby_completes_its_fetches_although_files_and_peers_change)
+{
+    for (uint64_t id = 100; id < 140; id++)
+        append(id, 2, 20000);
+    install_on_standby(80);
+    stores_run(&t, 300);
+    for (uint64_t id = 100; id < 140 && _i < 2; id += 2)
+        _i == 0 ? drop(id) : append(id, 1, 100);
+    for (uint64_t id = 100; id < 140 && _i == 2; id += 2)
+        file(b, id)->data[100] ^= 1;
+    b->drops_frames = _i == 3;
+    stores_run(&t, 8000);
+    assert_complete(c);
+}
+END_TEST
+
+START_TEST(a_standby_reports_that_it_has_no_space_for_a_file)
+{
+    install_on_standby(0);
+    ck_assert(!c->status.lacks_space_to_fetch);
+    set_free_bytes(c, 1500000);
+    stores_run(&t, 500);
+    ck_assert(c->status.is_missing_needed && c->status.lacks_space_to_fetch);
+}
+END_TEST
+
 Suite *
 backlog_store_suite(void)
 {
@@ -570,6 +623,9 @@ backlog_store_suite(void)
     tcase_add_test(tc, failed_appends_beyond_the_retry_memory_are_fetched_later);
     tcase_add_test(tc, a_full_node_deletes_a_file_only_if_a_peer_that_is_ahead_has_removed_it);
     tcase_add_test(tc, a_full_node_keeps_a_file_that_is_newer_than_its_view);
+    tcase_add_loop_test(tc, a_distant_standby_fetches_many_chunks_in_each_round_trip, 0, 2);
+    tcase_add_loop_test(tc, a_standby_completes_its_fetches_although_files_and_peers_change, 0, 4);
+    tcase_add_test(tc, a_standby_reports_that_it_has_no_space_for_a_file);
     suite_add_tcase(suite, tc);
     return suite;
 }
