@@ -21,6 +21,7 @@ tests_model_holdfast_model_SOURCES = \
 	tests/model/spec/questions.c \
 	tests/model/spec/state.h \
 	tests/model/spec/trash.c \
+	tests/model/spec/undo.c \
 	tests/model/spec/turns.c \
 	tests/model/spec/withdrawn.c \
 	tests/model/script.c tests/model/script.h \

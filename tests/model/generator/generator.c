@@ -294,6 +294,7 @@ static void
 use_trash(void)
 {
     const struct object *source = trash_source(below(SERIAL_MAX));
+    const char *to = some_plain_queue();
     if (compare_is_on())
         return;
     if (!model.has_trash && below(2) == 0)
@@ -302,11 +303,23 @@ use_trash(void)
         return;
     if (below(5) == 0)
         play_new_line("ctl trash delete --all --queue %s", source->name);
-    else if (is_ordinary(source) && below(4) != 0)
+    else if ((is_ordinary(source) || undo_is_followed(source)) && below(4) != 0)
         play_new_line("ctl trash restore --all --yes --queue %s", source->name);
-    else
-        play_new_line("ctl trash restore --all --yes --queue %s --to %s", source->name,
-                      some_plain_queue());
+    else if (source->exists || strcmp(to, source->name) != 0)
+        play_new_line("ctl trash restore --all --yes --queue %s --to %s", source->name, to);
+}
+
+/* Deletes a queue by mistake, and undoes that. */
+static void
+undo_deletion(void)
+{
+    const struct object *q = object_named(some_plain_queue());
+    if (compare_is_on() || !model.has_trash)
+        return;
+    if (q->exists)
+        play_new_line("ctl queue delete %s", q->name);
+    if (undo_is_followed(q) && below(4) != 0)
+        play_new_line("ctl trash restore --all --yes --queue %s", q->name);
 }
 
 static void
@@ -320,7 +333,8 @@ pause_or_resume(void)
 {
     const char *name = some_queue();
     const struct object *q = object_named(name);
-    play_new_line("ctl queue %s %s", q->is_paused || model.now_ms < q->hold_end_ms ? "resume" : "pause", name);
+    play_new_line("ctl queue %s %s",
+                  q->is_paused || model.now_ms < q->hold_end_ms ? "resume" : "pause", name);
 }
 
 static void
@@ -393,6 +407,7 @@ static const struct {
     {pause_or_resume, PAUSES, 2, 1},
     {run_task, TASKS, 8, 0},
     {use_trash, TASKS, 5, 0},
+    {undo_deletion, TASKS, 2, 0},
     {begin_purge, PURGES, 3, 0},
     {remove_messages, PURGES, 3, 0},
     {ask_and_answer, PURGES, 2, 0},

@@ -92,7 +92,8 @@ require_permission(const struct object *o, unsigned permissions)
 static void
 set_key(struct key *k, const struct line *l)
 {
-    k->exists = true;
+    k->is_changed |= k->was_created;
+    k->exists = k->was_created = true;
     k->has_quota = k->has_quota || strstr(l->text, " max-") != NULL;
     if (line_has(l, "--allow")) {
         k->on_all = 0;
@@ -205,6 +206,7 @@ create(struct object *o)
     struct object fresh = {.bit = o->bit,
                            .exists = true,
                            .creator = key_named(model.line->key),
+                           .created_ms = model.now_ms,
                            .used_ms = model.now_ms};
     memcpy(fresh.name, o->name, sizeof fresh.name);
     for (enum setting id = 0; id < SETTINGS; id++)
@@ -602,6 +604,12 @@ apply_command(const struct line *l)
             set_key(key_named(l->words[2]), l);
     } else if (line_is(l, "policy set") || line_is(l, "policy delete") || line_is(l, "vhost set")) {
         policies_change(l);
+    } else if (line_is(l, "trash restore")) {
+        struct object *to = object_named(line_text(l, line_has(l, "--to") ? "--to" : "--queue"));
+        if (!to->exists)
+            undo_create(to);
+    } else if (line_is(l, "trash delete")) {
+        undo_forget(line_has(l, "--queue") ? object_named(line_text(l, "--queue")) : NULL);
     } else if (line_is(l, "schedule create")) {
         create_schedule(l);
     } else if (line_is(l, "schedule")) {
@@ -632,6 +640,7 @@ definitions_apply(const struct line *l)
         apply_command(l);
     } else if (line_is(l, "migrate")) {
         policies_migrate();
+        undo_forget(NULL);
     } else if (line_is(l, "restore")) {
         restore_copy(object_named(line_text(l, "as")), object_named(l->words[1]));
     } else if (line_is(l, "create")) {
@@ -757,6 +766,7 @@ definitions_see_deletion(struct object *o)
             ((!line_has(model.line, "if-unused") || is_unused(o)) &&
              (!line_has(model.line, "if-empty") || count_in(o, WAITING) + count_in(o, DEAD) == 0)),
         "Excused", "%s was deleted against the condition of the request", o->name);
+    undo_remember(o);
     o->exists = false;
     EACH_IN (consumer, model.consumers)
         consumer->has_lost_queue |= consumer->queue == o && consumer->started_ms < model.line_ms;
@@ -783,6 +793,7 @@ definitions_see_deletion(struct object *o)
         if (q->dead_letter_queue == o) {
             q->dead_letter_queue = NULL;
             q->has_lost_destination = true;
+            q->lost_destination = o;
         }
     }
     /* A declaration replaces a queue whose deletion was due. */

@@ -77,6 +77,8 @@ enum setting {
 enum permission { MAY_PUBLISH = 1, MAY_CONSUME = 2, MAY_MANAGE = 4, MAY_ADMIN = 8 };
 
 struct key {
+    bool was_created;
+    bool is_changed; /* It has got other rules, or was created again. */
     char name[NAME_BYTES];
     unsigned on_all, on[OBJECT_MAX]; /* Masks of permissions. */
     bool exists, has_quota;
@@ -245,7 +247,8 @@ struct object {
     struct object *owner; /* For NAME.dlq, the dedicated queue NAME. */
     struct object *dead_letter_queue;
     bool has_lost_destination;
-    bool stops_ttl; /* The times to live of its messages do not run. */
+    const struct object *lost_destination; /* The dead-letter queue that it has lost. */
+    bool stops_ttl;                        /* The times to live of its messages do not run. */
     /* The dead-letter exchange of a queue, or the alternate exchange of an exchange. The default
      * exchange is the object with the empty name. */
     struct object *exchange;
@@ -271,14 +274,15 @@ struct object {
     unsigned exclusive_to; /* The client with whose connection it ends, or 0. */
     bool has_lost_owner;   /* That connection has ended. */
     bool may_end;          /* A request deletes it. */
-    uint64_t used_ms;      /* The last time at which a client has used it. */
-    uint64_t saved_ms;     /* The last time at which it has saved a session, or 0. */
-    uint64_t ttl_set_ms;   /* The last time at which a command has set message-ttl-ms, or 0. */
-    unsigned purges;       /* Its pending purges that have had no reply. */
-    uint64_t purged_ms;    /* The start of the last of them. */
-    unsigned purged_copy;  /* The number of the last copy that had arrived by then. */
-    uint64_t takeover_ms;  /* The time by which the server has ended its last consumer's session. */
-    uint64_t changed_ms;   /* The time of its last observation. */
+    uint64_t created_ms;
+    uint64_t used_ms;     /* The last time at which a client has used it. */
+    uint64_t saved_ms;    /* The last time at which it has saved a session, or 0. */
+    uint64_t ttl_set_ms;  /* The last time at which a command has set message-ttl-ms, or 0. */
+    unsigned purges;      /* Its pending purges that have had no reply. */
+    uint64_t purged_ms;   /* The start of the last of them. */
+    unsigned purged_copy; /* The number of the last copy that had arrived by then. */
+    uint64_t takeover_ms; /* The time by which the server has ended its last consumer's session. */
+    uint64_t changed_ms;  /* The time of its last observation. */
 
     struct copy *copies; /* In order of arrival. */
     struct task tasks[TASK_TYPES];
@@ -394,7 +398,7 @@ extern struct model {
     uint64_t leader_ms;          /* The time of the last leader change. */
     /* Until this time, a command or a revocation may end consumers and leases. */
     uint64_t disrupted_until_ms;
-    bool has_trash; /* The format version is at least 2. */
+    bool has_trash;             /* The format version is at least 2. */
     bool tracks_withdrawn_jobs; /* The format version is at least 3. */
     bool has_withdrawn_job;     /* A job was replaced or cancelled in flight, in any version. */
     bool has_migrated;
@@ -647,6 +651,16 @@ void question_end_line(const struct line *l);
 void question_see_death(struct copy *c);
 void question_see_deletion(const struct object *q);
 void question_see_leader_change(void);
+
+/* --- undo.c --- */
+
+/* Remembers the definition of an object that is being deleted. */
+void undo_remember(const struct object *o);
+/* Forgets the definition of o, or all definitions if o is NULL. */
+void undo_forget(const struct object *o);
+/* Returns true if o is deleted, and the model can follow the restore of its definition. */
+bool undo_is_followed(const struct object *o);
+void undo_create(struct object *o);
 
 /* --- trash.c --- */
 
