@@ -63,7 +63,9 @@ test("a recovery makes the numbers jump in a released format version, which stay
   printed("cluster", "recover", "--yes", ...config());
   const events = await continueAfter(contents.audit.at(-1).number + 1000000, "recovered");
   assert.deepEqual(
-    events.filter(({ action }) => action.startsWith("cluster.")).map(({ action, details }) => [action, details]),
+    events
+      .filter(({ action }) => /^cluster\.(?!format_version)/.test(action))
+      .map(({ action, details }) => [action, details]),
     [2, 3].map((node) => ["cluster.remove", { recovery: true, node }]),
   );
   assert.equal(cluster.ctl(1, "cluster", "status").format_version, 1);

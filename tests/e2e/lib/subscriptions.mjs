@@ -70,6 +70,8 @@ export class Topics {
       const started = id === "1" ? null : this.cluster.command("start", id);
       await until(() => this.json(`cluster add ${id} ${address}`));
       await started;
+      // The backup causes a snapshot. That of the fixture would tell the other nodes an old address of this one.
+      if (id === "1") await this.json(`backup ${join(this.cluster.dir, `${randomUUID()}.backup`)}`);
     }
   }
 
