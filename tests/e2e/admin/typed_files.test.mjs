@@ -277,7 +277,7 @@ test("JSON in an argument may begin with a byte order mark", () => {
   succeeds(local(["topic", "create", "marked"]));
   succeeds(local(["subscription", "create", "red", "--topic", "marked", "--policy", json({ color: ["red"] })]));
   for (const color of ["red", "blue"])
-    succeeds(remote(["pub", "--topic", "marked", "x", "--attributes", json({ color })], withKey()));
+    succeeds(remote(["pub", "--topic", "marked", "x", "--attribute", `color=${color}`], withKey()));
   assert.equal(cluster.ctl(1, "queue", "show", "red").messages, 1);
 });
 

@@ -78,18 +78,24 @@ for (const [name, valueOf] of [
 }
 
 test("a modified outcome with x-opt-delivery-time delays the redelivery, and a deferral is refused", async () => {
-  const { connection, sender, receiver } = await links("modified");
+  const connection = await open();
+  const source = "/queues/modified";
+  const [sender, receiver] = [await connection.sender("modified"), await connection.receiver("modified", { source })];
   const modify = async (link, delivery_failed, message_annotations) =>
     (await link.receive()).delivery.modified({ delivery_failed, message_annotations });
   const inAnHour = { "x-opt-delivery-time": new Date(Date.now() + 3600000) };
   for (const body of ["failed", "postponed", "refused"]) await sender.send({ body });
   for (const isFailed of [true, false]) await modify(receiver, isFailed, inAnHour);
-  await until(() => ctl("queue", "show", "modified").retrying === 2);
+  await until(() => {
+    const { retrying, delayed } = ctl("queue", "show", "modified");
+    assert.deepEqual([retrying, delayed], [1, 1]);
+    return true;
+  });
   for (const [annotations, error] of [
     [{ ...inAnHour, "x-opt-deferral-token": "order-1" }, /not-implemented.*Deferral/],
     [{ "x-opt-delivery-time": "soon" }, /invalid-field.*x-opt-delivery-time/],
   ]) {
-    const link = await connection.receiver("modified");
+    const link = await connection.receiver("modified", { source });
     await modify(link, false, annotations);
     await assert.rejects(
       link.when("the end", () => false),
