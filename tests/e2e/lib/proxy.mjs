@@ -46,7 +46,7 @@ export class PeerProxies {
 }
 
 /** Returns true if the process pid owns the other end of an accepted loopback connection. */
-function isFrom(socket, pid) {
+export function isFrom(socket, pid) {
   const hex = (port) => `:${port?.toString(16).toUpperCase().padStart(4, "0")}`;
   const rows = readFileSync("/proc/net/tcp", "utf8")
     .split("\n")

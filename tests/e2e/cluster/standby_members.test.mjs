@@ -1,0 +1,88 @@
+// Tests the membership commands with a standby, and that a standby serves no clients.
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+import { Client, until } from "../lib/harness.mjs";
+import { Sites } from "../lib/sites.mjs";
+import { holdfastctl } from "../lib/subscriptions.mjs";
+
+const SLOW = { timeout: 120000 };
+let s;
+
+/** Runs holdfastctl with the admin ports of these nodes. */
+function remote(ids, line) {
+  const { access_key: key, ca } = s.cluster.info;
+  const urls = ids.map((id) => s.url(id, "admin").origin).join();
+  return holdfastctl([...line.split(" "), "--url", urls, "--ca", ca], {
+    HOLDFAST_ACCESS_KEY: `${key.id}:${key.secret}`,
+  });
+}
+
+async function publisher(id) {
+  const client = await Client.open(s.url(id).href, s.cluster.ca);
+  assert.equal((await client.ask(s.cluster.login("publisher"))).status, "Success.");
+  return client;
+}
+
+before(async () => {
+  s = await Sites.up({ set: { "drain-secs": 0 } });
+  s.link.delayMs = 0;
+  await s.add(4, 1, "--standby");
+}, SLOW);
+after(() => s?.down());
+
+test("a standby is not ready, refuses clients and is omitted by env and the drill", SLOW, async () => {
+  const ready = await fetch(new URL("/readyz", s.url(4, "metrics")));
+  assert.deepEqual([ready.status, await ready.text()], [503, "this node is a standby, which serves no clients\n"]);
+  await assert.rejects(publisher(4));
+  const { out } = await remote([1, 2, 3], "env");
+  assert.match(out, new RegExp(`HOLDFAST_URL=.*:${s.url(3).port}`));
+  assert.doesNotMatch(out, new RegExp(`:${s.url(4).port}`));
+  await s.cluster.command("kill", "4");
+  assert.deepEqual(
+    (await s.json(1, "cluster drill --yes")).nodes.map(({ id }) => id),
+    [1, 2, 3],
+  );
+  await s.cluster.command("start", "4");
+});
+
+test("a standby keeps its role at a new address and after a removal, and passes it on", SLOW, async () => {
+  const direct = s.address(4).replace("127.0.1.4", "127.0.0.1");
+  assert.match((await s.ctl(1, `cluster add 4 ${direct}`)).err, /To give it a vote, run 'holdfastctl cluster add 4'/);
+  assert.equal((await s.roles(1))[4], "standby");
+  await s.json(1, "cluster remove 4 --yes");
+  assert.equal((await s.json(1, `cluster add 4 ${direct} --standby`)).complete, true);
+  await s.invite(5, 1);
+  for (let run = 0; run < 2; run++) {
+    await s.json(1, `cluster replace 4 5 ${s.address(5)} --yes`);
+    assert.deepEqual(await s.roles(1), { 1: "voter", 2: "voter", 3: "voter", 5: "standby" });
+  }
+});
+
+test("a demoted leader closes its clients, and serves again when it has a vote", SLOW, async () => {
+  const id = await s.leader();
+  const client = await publisher(id);
+  await s.json(id, `cluster add ${id} --standby`);
+  await client.closed;
+  assert.equal((await s.roles(id))[id], "standby");
+  await s.json(id, `cluster add ${id}`);
+  const again = await until(() => publisher(id));
+  assert.equal((await again.ask({ body: "x" })).status, "Success.");
+  await again.drop();
+});
+
+test("a replacement finishes through the admin port of the old node", SLOW, async () => {
+  await s.invite(6, 1);
+  const replaced = await remote([1], `cluster replace 1 6 ${s.address(6)} --yes`);
+  assert.equal(replaced.out, "node 6 is a voter, and node 1 is no longer a member\n", replaced.err);
+  assert.deepEqual(await s.roles(2), { 2: "voter", 3: "voter", 5: "standby", 6: "voter" });
+  assert.equal((await remote([1, 2], "queue create after-the-removal")).code, 0);
+});
+
+test("a removal warns of too few voters, and the last voter keeps its vote", SLOW, async () => {
+  assert.match(
+    (await s.ctl(2, "cluster remove 6 --yes")).out,
+    /only two voters.*'holdfastctl cluster add ID HOST:PORT'/,
+  );
+  await s.json(2, "cluster add 3 --standby");
+  assert.match((await s.ctl(2, "cluster add 2 --standby")).err, /it is the last voter/);
+});
