@@ -103,6 +103,7 @@ broker_free(struct broker *b)
     broker_stop_leading(b);
     batches_fini(&b->batches);
     router_free(b->router);
+    deleted_routes_fini(&b->deleted_routes);
     bytes_fini(&b->disk.spools.found);
     bytes_fini(&b->disk.archives.found);
     map_fini(&b->clients);

@@ -78,7 +78,10 @@ function groupByKind(problems) {
   return [...groups.values()];
 }
 
-const subject = (problem) => (problem.queue ? queueLink(problem.queue) : h("b", subjectOf(problem)));
+function subject(problem) {
+  if (problem.bin) return h("a", { href: route("trash", problem.queue) }, problem.queue);
+  return problem.queue ? queueLink(problem.queue) : h("b", subjectOf(problem));
+}
 
 function outage(group) {
   const [first] = group;

@@ -23,4 +23,5 @@ src_diagnostics_libdiagnostics_a_SOURCES = \
 	src/diagnostics/subscriptions.c \
 	src/diagnostics/subscriptions.h \
 	src/diagnostics/waits.c src/diagnostics/waits.h \
+	src/diagnostics/trash/unroutable.c src/diagnostics/unroutable.h \
 	src/diagnostics/walk.c src/diagnostics/walk.h

@@ -15,6 +15,7 @@
 #include "diagnostics/problem_text.h"
 #include "diagnostics/ranking.h"
 #include "diagnostics/reasons.h"
+#include "diagnostics/unroutable.h"
 #include "queue/message/leased.h"
 #include "queue/message/ledger.h"
 #include "queue/topic/subscription.h"
@@ -93,26 +94,79 @@ is_same(const struct bytes *a, const struct bytes *b)
     return slice_equal(slice_of(a->data, a->size), slice_of(b->data, b->size));
 }
 
+/* A problem apart from its text. The pointers may be NULL. */
+struct shown_problem {
+    enum problem_kind kind;
+    enum severity severity;
+    uint64_t since_ms;
+    const char *queue;
+    bool is_temporary;
+    const char *bin;
+    const struct node_sample *node;
+};
+
 static void
 put_problem_members(struct json_writer *w,
-                    const struct problems *p,
-                    enum problem_kind kind,
-                    const struct queue *q,
-                    const struct node_sample *node,
+                    const struct shown_problem *p,
                     const struct problem_text *s)
 {
-    json_put_string(w, "kind", problem_kind_name(kind));
-    put_severity(w, p->severity[kind]);
-    if (q != NULL)
-        json_put_string(w, "queue", q->name);
-    if (q != NULL && declared_is_temporary(q))
+    json_put_string(w, "kind", problem_kind_name(p->kind));
+    put_severity(w, p->severity);
+    if (p->queue != NULL)
+        json_put_string(w, "queue", p->queue);
+    if (p->is_temporary)
         json_put_bool(w, "temporary", true);
-    if (node != NULL)
-        json_put_u64(w, "node", node->id);
-    json_put_u64(w, "since_ms", p->since_ms[kind % PROBLEM_SLOTS]);
+    if (p->bin != NULL)
+        json_put_string(w, "bin", p->bin);
+    if (p->node != NULL)
+        json_put_u64(w, "node", p->node->id);
+    json_put_u64(w, "since_ms", p->since_ms);
     json_put_text(w, "text", slice_of(s->text.data, s->text.size));
     json_put_text(w, "cause", slice_of(s->cause.data, s->cause.size));
     json_put_text(w, "next", slice_of(s->next.data, s->next.size));
+}
+
+/* Writes a problem, and frees its texts. `redacted` is the text without anything that messages contain.
+ * It may be zero if s has none of that. */
+static void
+write_problem(struct report *r,
+              const struct shown_problem *p,
+              struct problem_text *s,
+              struct problem_text *redacted,
+              struct bytes *text)
+{
+    struct json_writer *w = &r->w;
+    json_object_begin(w, NULL);
+    put_problem_members(w, p, s);
+    if (redacted->text.size > 0 &&
+        (!is_same(&s->text, &redacted->text) || !is_same(&s->cause, &redacted->cause) ||
+         !is_same(&s->next, &redacted->next))) {
+        json_object_begin(w, "redacted");
+        put_problem_members(w, p, redacted);
+        json_object_end(w);
+    }
+    json_object_end(w);
+    if (text != NULL) {
+        bytes_printf(text, "%s%-8s  ", text->size > 0 ? "\n\n" : "", severity_name(p->severity));
+        if (p->node != NULL)
+            bytes_printf(text, "node %" PRIu64, p->node->id);
+        else
+            bytes_put_text(text, p->queue != NULL ? p->queue : "the cluster");
+        problem_text_print(s, sample_age_ms(p->since_ms, r->now_ms), text);
+    }
+    problem_text_fini(s);
+    problem_text_fini(redacted);
+}
+
+static void
+put_unroutable(struct report *r, const struct queue *bin, struct bytes *text)
+{
+    struct shown_problem shown = {PROBLEM_DROPPED, SEVERITY_WARN, .bin = bin->name};
+    struct problem_text s, redacted;
+    shown.queue = unroutable_subject(bin, &shown.since_ms);
+    unroutable_text_init(&s, bin, r->can_read_cb(r->ctx, bin), r->now_ms);
+    unroutable_text_init(&redacted, bin, false, r->now_ms);
+    write_problem(r, &shown, &s, &redacted, text);
 }
 
 /* Writes a problem, unless it has ended during the survey. */
@@ -120,7 +174,6 @@ static void
 put_problem(struct report *r, const struct ranked *ranked, struct bytes *text)
 {
     const struct monitor *v = r->monitor;
-    struct json_writer *w = &r->w;
     enum problem_kind kind = ranked->part % PROBLEM_KIND_COUNT;
     uint32_t node = ranked->part / PROBLEM_KIND_COUNT;
     struct problem_subject of = {.now_ms = r->now_ms, .cluster = &v->cluster, .state = r->state};
@@ -146,31 +199,20 @@ put_problem(struct report *r, const struct ranked *ranked, struct bytes *text)
     if (kind == PROBLEM_DISK_FILLING)
         find_growing(r, &of);
     problem_text_init(&s, kind, &of);
-    json_object_begin(w, NULL);
-    put_problem_members(w, p, kind, q, of.node, &s);
+    struct problem_text redacted = {};
     if (of.readable != NULL) {
-        struct problem_text redacted;
         of.readable = NULL;
         problem_text_init(&redacted, kind, &of);
-        if (!is_same(&s.text, &redacted.text) || !is_same(&s.cause, &redacted.cause) ||
-            !is_same(&s.next, &redacted.next)) {
-            json_object_begin(w, "redacted");
-            put_problem_members(w, p, kind, q, of.node, &redacted);
-            json_object_end(w);
-        }
-        problem_text_fini(&redacted);
     }
-    json_object_end(w);
-    if (text != NULL) {
-        bytes_printf(text, "%s%-8s  ", text->size > 0 ? "\n\n" : "",
-                     severity_name(p->severity[kind]));
-        if (of.node != NULL)
-            bytes_printf(text, "node %" PRIu64, of.node->id);
-        else
-            bytes_put_text(text, q != NULL ? q->name : "the cluster");
-        problem_text_print(&s, sample_age_ms(p->since_ms[kind % PROBLEM_SLOTS], r->now_ms), text);
-    }
-    problem_text_fini(&s);
+    const struct shown_problem shown = {
+        .kind = kind,
+        .severity = p->severity[kind],
+        .since_ms = p->since_ms[kind % PROBLEM_SLOTS],
+        .queue = q != NULL ? q->name : NULL,
+        .is_temporary = q != NULL && declared_is_temporary(q),
+        .node = of.node,
+    };
+    write_problem(r, &shown, &s, &redacted, text);
 }
 
 static void
@@ -187,6 +229,11 @@ offer_all_problems(const struct report *r, struct ranking *ranking)
         of_cluster.severity[PROBLEM_FORMAT_VERSION] = SEVERITY_NONE;
     }
     offer_problems(ranking, &of_cluster, 0, 0);
+    const struct problems dropped = {SEVERITY_WARN, .severity[PROBLEM_DROPPED] = SEVERITY_WARN};
+    for (const struct queue *bin = NULL;
+         (bin = unroutable_next_problem(r->state, bin, r->now_ms)) != NULL;)
+        if (r->can_see_cb(r->ctx, bin))
+            offer_problems(ranking, &dropped, bin->number, 0);
     for (uint32_t i = 0; r->can_see_nodes && i < v->cluster.node_count; i++)
         offer_problems(ranking, &v->node_problems[i], 0, i + 1);
 }
@@ -202,7 +249,10 @@ report_problems(struct report *r, const struct queue *only, struct bytes *text)
         offer_problems(&ranking, &sq->problems, only->number, 0);
     json_array_begin(&r->w, "problems");
     for (uint32_t i = 0; i < ranking.count; i++)
-        put_problem(r, &ranking.top[i], text);
+        if (ranking.top[i].queue >= BIN_FIRST_NUMBER)
+            put_unroutable(r, state_queue(r->state, ranking.top[i].queue), text);
+        else
+            put_problem(r, &ranking.top[i], text);
     json_array_end(&r->w);
     json_put_u64(&r->w, "problem_count", ranking.offered);
     if (text != NULL && ranking.offered == 0)

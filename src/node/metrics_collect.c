@@ -8,6 +8,7 @@
 #include "broker/core/work.h"
 #include "broker/operator/stats.h"
 #include "broker/tenant/disk_space.h"
+#include "diagnostics/unroutable.h"
 #include "node/bootstrap.h"
 #include "node/members.h"
 #include "node/node.h"
@@ -161,6 +162,9 @@ metrics_collect(struct node *n, struct metrics *m)
     m->unroutable = *broker_unroutable(b);
     m->events = *broker_event_totals(b);
     monitor_count(&n->diagnostics.monitor, m->problems);
+    const struct state *state = replica_state(n->replica);
+    m->problems[PROBLEM_DROPPED][SEVERITY_WARN] +=
+        unroutable_count_problems(state, diagnostics_time_ms(n));
     m->queues_total = s->queue_count;
 }
 

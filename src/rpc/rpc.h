@@ -135,6 +135,13 @@ enum after_reply {
     AFTER_LOGOUT, /* Sends a close frame with code 1000. */
 };
 
+/* What happens to a message that reaches no queue (broker/publish/unroutable.h). */
+enum if_unroutable {
+    UNROUTABLE_DROP,   /* It is kept only for a deleted queue. */
+    UNROUTABLE_KEEP,   /* It is also kept if its exchange names its receivers. */
+    UNROUTABLE_RETURN, /* It is never kept, because its publisher is told. */
+};
+
 /* The message that a client sends in a publish request, with a login, or in the admin
  * command addmsg. The acceptance time, body size and body CRC in `fields` are zero
  * until the broker sets them. */
@@ -172,6 +179,7 @@ struct publish_fields {
     /* True if the message comes from a holding queue, so that no exchange delays it again. Only the
      * broker sets it. */
     bool is_released;
+    uint8_t if_unroutable; /* An enum if_unroutable. Only the broker sets it. */
     /* True if the job that the message replaces is in flight. Only the broker sets it. */
     bool replaces_started_job;
     /* The delivery time in ms since 1970, from which the broker computes the delay, or 0. */

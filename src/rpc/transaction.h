@@ -102,7 +102,8 @@ struct transaction {
     bool has_send_results;
     /* If set, SEND_OVERFLOWED breaks the chain, unless its code is FAILURE_LENGTH_LIMIT. */
     bool is_overflow_fatal;
-    /* If set, the sender reports SEND_UNROUTABLE to its client, so no later reply may precede it. */
+    /* If set, the sender reports SEND_UNROUTABLE to its client, so no later reply may precede it.
+     * No send without is_kept is then kept for a deleted queue. */
     bool reports_unroutable;
     /* True if a send is a lookup or has a route. It needs has_send_results. */
     bool has_routes;

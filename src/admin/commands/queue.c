@@ -366,7 +366,7 @@ command_reply_delete(struct command *command, const struct queue *q, enum queue_
     struct json_writer w = command_begin_json(command);
     bytes_printf(&command->text, "%s %s %s deleted", noun, name, is_dry ? "would be" : "is");
     command_put_deleted(command, &w, messages, lag, delayed);
-    command_put_outlook(command, &w, &removal, messages);
+    command_put_outlook(command, &w, &removal, messages, lag);
     if (is_dry) {
         struct as_of as_of;
         as_of_take(b, q, &as_of);

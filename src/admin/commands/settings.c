@@ -12,6 +12,7 @@
 #include "base/text/plural.h"
 #include "base/text/quantity.h"
 #include "base/text/rate.h"
+#include "broker/lifecycle/exchanges.h"
 #include "broker/lifecycle/topics.h"
 #include "broker/operator/deletion_warning.h"
 #include "broker/operator/metadata.h"
@@ -505,6 +506,39 @@ read_change(struct command *command, struct subscription_change *change, struct 
     return command_read_subscription_options(command, &change->options, storage);
 }
 
+/* Stores the topic for the settings of a built-in exchange that has none yet. That of the default
+ * exchange is an ordinary topic, so no client can use it as an exchange. Returns false if it has replied
+ * to the command instead, which is then freed. */
+static bool
+store_builtin_exchange(struct command *command)
+{
+    char buffer[STORED_NAME_BYTES + 1];
+    const char *stored = command_stored_name(KIND_TOPIC, command->args[0], buffer);
+    const struct hosted_name parts = virtual_host_split(slice_from_text(stored));
+    const bool is_default = slice_equal_text(parts.name, DEFAULT_EXCHANGE_NAME);
+    if ((!is_default && routing_standard_type(parts.name) == ROUTING_NONE) ||
+        state_queue_by_name(command_state(command), slice_from_text(stored)) != NULL)
+        return true;
+    struct record_settings_set set = {};
+    if (!caller_require(command, ACCESS_TO_SET, stored) ||
+        !command_read_settings(command, KIND_TOPIC, SETTINGS_TO_APPLY, &set))
+        return false;
+    if (command->options.is_dry_run) {
+        bytes_put_text(&command->json, "{\"settings\":{},\"before\":{}}");
+        bytes_printf(&command->text, "%s would be stored with these settings", command->args[0]);
+        command_reply(command);
+        return false;
+    }
+    struct broker *b = command_broker(command);
+    struct queue_spec spec = {.name = slice_from_text(stored), .tier = TIER_STANDARD};
+    command_default_settings(command, stored, KIND_TOPIC, spec.tier, spec.settings);
+    enum failure code = is_default ? broker_create_topic(b, &spec)
+                                   : exchange_store_standard(b, parts.host, parts.name);
+    if (code != FAILURE_NONE)
+        command_fail_code(command, code);
+    return code == FAILURE_NONE;
+}
+
 void
 handle_set(struct command *command)
 {
@@ -519,6 +553,8 @@ handle_set(struct command *command)
                      "--prefix, --policy or --form");
         return;
     }
+    if (command_noun_kind(command) == KIND_TOPIC && !store_builtin_exchange(command))
+        return;
     if (command->arg_count > 1 && (q = read_settings(command, &set)) == NULL)
         return;
     if (!has_options && command->options.topic != NULL &&

@@ -538,6 +538,9 @@ check_send(struct commit *x, uint32_t i)
         .route = send->route != NULL ? blob_slice(send->route) : slice_of(NULL, 0),
     };
     struct admission_result admission = {.result = SEND_UNROUTABLE};
+    send->publish.if_unroutable = send->is_kept              ? UNROUTABLE_KEEP
+                                  : x->t->reports_unroutable ? UNROUTABLE_RETURN
+                                                             : UNROUTABLE_DROP;
     route_clear_failed(x->b);
     if (lq != NULL)
         admission = admission_check(x->b, lq, &send->publish, &how);
@@ -561,6 +564,9 @@ keep_route(struct commit *x, uint32_t i)
     x->routes[i] = route_keep(x->b);
     x->copies += x->routes[i].count;
     x->route_steps += x->routes[i].steps;
+    if (x->routes[i].count == 0)
+        x->size_bytes +=
+            unroutable_max_bytes(x->b, name_of(x, x->t->sends[i].target), &x->t->sends[i].publish);
     if (queue_of(x, i) != NULL)
         x->size_bytes += BATCH_RECORD_FIXED_BYTES + ROUTE_ENTRY_BYTES * x->routes[i].copies;
     else
@@ -591,8 +597,8 @@ store_send(const struct commit *x, uint32_t i)
     /* The retry of a rejected or returned message must not be confirmed as a duplicate. */
     if (send->result != SEND_STORED && x->t->has_send_results)
         send->publish.dedup_size = 0;
-    if (send->result == SEND_UNROUTABLE && send->is_kept)
-        unroutable_keep(x->b, name_of(x, send->target), &send->publish);
+    if (send->result == SEND_UNROUTABLE && lq == NULL)
+        unroutable_keep(x->b, name_of(x, send->target), x->tenant, &send->publish);
     if (is_host(x, send->target))
         store_by_names(x, &send->publish);
     else if (lq == NULL)
@@ -657,8 +663,7 @@ publish_send(struct commit *x, uint32_t i, size_t used_bytes)
         if ((i > 0 && !work_may_continue(x->b)) ||
             !admission_fits_entry(lq->queue, 1, used_bytes + publish->body->size))
             return FAILURE_TRANSACTION_SIZE;
-    } else if ((is_host(x, send->target) || send->is_kept) && i > 0 &&
-               (!work_may_continue(x->b) || used_bytes > ROUTE_NAMES_SPARE_BYTES)) {
+    } else if (i > 0 && (!work_may_continue(x->b) || used_bytes > ROUTE_NAMES_SPARE_BYTES)) {
         return FAILURE_TRANSACTION_SIZE;
     }
     if (resolve_duplicate(x, i))

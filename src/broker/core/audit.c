@@ -810,6 +810,19 @@ audit_eviction(struct broker *b, uint64_t count, const struct eviction *first)
     finish(b, &d);
 }
 
+/* Whoever may see the source gets the event, so it has no routing key. */
+void
+notify_unroutable_bin(struct broker *b, const struct queue *bin)
+{
+    struct draft d;
+    begin_for_bin(b, &d, EVENT_UNROUTABLE, bin, 1);
+    d.fields = (struct record_event){.at_ms = d.fields.at_ms,
+                                     .action = d.fields.action,
+                                     .queue = d.fields.queue,
+                                     .name = d.fields.name};
+    finish(b, &d);
+}
+
 /* A bin of the current millisecond waits for the next notification, which covers that millisecond. */
 void
 notify_ended_queues(struct broker *b)

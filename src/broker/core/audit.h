@@ -133,6 +133,10 @@ void audit_trash_delete(struct broker *b, const struct queue *bin, uint64_t coun
 /* Records that bounds have deleted `count` purged or deleted messages. `first` may be NULL. */
 void audit_eviction(struct broker *b, uint64_t count, const struct eviction *first);
 
+/* Adds the notification msg.unroutable about the first message of a series, as an action of the
+ * cluster. */
+void notify_unroutable_bin(struct broker *b, const struct queue *bin);
+
 /* Adds the notification queue.ended if bins have unreported messages of ended queues, and the last
  * such notification is at least an hour old. */
 void notify_ended_queues(struct broker *b);

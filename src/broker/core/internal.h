@@ -67,6 +67,7 @@
 #include "broker/topic/archive_trim.h"
 #include "broker/topic/backfill.h"
 #include "broker/topic/fanout.h"
+#include "broker/trash/deleted_routes.h"
 #include "broker/trash/trash_bounds.h"
 #include "queue/message/dedup.h"
 #include "queue/message/producer.h"
@@ -389,6 +390,7 @@ struct broker {
     struct pager pager;
     struct disk_budget disk;
     struct trash_bounds trash_bounds;
+    struct deleted_routes deleted_routes;
     struct reads reads;
     struct zone_cache zones;
     uint64_t started_ms; /* For this field and the next, see schedules_configure(). */

@@ -104,6 +104,14 @@ store_standard(struct broker *b, struct slice host, struct end *end)
     return code;
 }
 
+enum failure
+exchange_store_standard(struct broker *b, struct slice host, struct slice name)
+{
+    struct end end;
+    find_end(b, host, name, true, &end);
+    return store_standard(b, host, &end);
+}
+
 static enum failure
 add_binding(struct broker *b, const struct ends *e, struct binding binding)
 {

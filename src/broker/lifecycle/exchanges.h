@@ -22,6 +22,10 @@ struct broker;
 enum failure exchange_bind(struct broker *b, const struct binding_spec *spec) MUST_USE;
 /* Removes a binding if it exists, which can delete the source. Returns 0 or FAILURE_MOVING. */
 enum failure exchange_unbind(struct broker *b, const struct binding_spec *spec) MUST_USE;
+/* Stores the standard exchange with this original name, unless it is stored. Returns 0 or an error
+ * code. */
+enum failure
+exchange_store_standard(struct broker *b, struct slice host, struct slice name) MUST_USE;
 /* Returns true if the binding exists. Checks no permission. */
 bool exchange_has_binding(struct broker *b, const struct binding_spec *spec);
 /* Checks the permissions of an API_BIND or API_UNBIND request and executes it. Returns 0 or an error

@@ -30,6 +30,7 @@
 #include "broker/operator/match.h"
 #include "broker/publish/admission.h"
 #include "broker/topic/backfill.h"
+#include "broker/trash/purge_bins.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
@@ -539,7 +540,10 @@ skip_lags(struct broker *b, const struct queue *q, const struct as_of *as_of)
             (count == 0 && subscription_lag(sub) > 0))
             continue;
         skipped += count;
+        batch_pin(b);
+        purge_bins_keep_lag(b, sub, count);
         subscription_skip_lag(b, sub, count);
+        batch_unpin(b);
     }
     if (skipped > 0)
         audit_skip(b, q, skipped);
@@ -569,6 +573,8 @@ bulk_execute(struct broker *b,
         lq->queue->counts.durable + range.queue->counts.durable + queue_lag(b->state, lq->queue) >
             0)
         trash_prepare(b, lq->queue, TRASH_PURGED);
+    if (lq->queue->subscription_count > 0 && !is_dry && begins_complete_purge(bulk))
+        purge_bins_close_after_lag(b, lq->queue);
     enum status status = run_step(b, &range, bulk, is_dry, &result);
     if (status != ST_OK)
         return status;

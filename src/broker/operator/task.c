@@ -34,6 +34,7 @@
 #include "queue/snapshot/digest.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
+#include "queue/trash/bin_notes.h"
 #include "queue/trash/definition.h"
 
 #include <assert.h>
@@ -65,6 +66,9 @@ struct task_runner {
     /* True if a message was skipped because its destination queue is unknown or
      * deleted. */
     bool has_strays;
+    bool
+        is_in_lag; /* True if a restore has taken the messages of its bin, and now copies its lags. */
+    bool has_gap;    /* True if a part of such a lag had left the archive. */
     uint64_t source; /* The number of the queue that task_source() first returned. */
     /* The selected dead letters that a redrive had to skip, and the id of the last one. */
     uint64_t remaining[REMAINING_KINDS];
@@ -215,7 +219,7 @@ count_in_bins(const struct state *s, const struct task_restore *restore, uint64_
     uint64_t count = 0;
     for (const struct queue *bin = task_restore_bin(s, restore, first); bin != NULL;
          bin = task_restore_bin(s, restore, bin->number + 1))
-        count += bin->counts.messages;
+        count += bin->counts.messages + bin_lag_count(bin);
     return count;
 }
 
@@ -605,7 +609,7 @@ broker_task_waits_for(const struct broker *b, const struct queue *q, const struc
     if (!b->is_leading || task->state != TASK_RUNNING || task->kind == TASK_IMPORT)
         return NULL;
     const struct task_runner *task_runner = leader_queue_use(q)->task_runners[task->kind];
-    if (task_is_replay(task->kind))
+    if (task_is_replay(task->kind) || (task_runner != NULL && task_runner->is_in_lag))
         return backfill_waits_for(b, &task_runner->backfill);
     if (task_runner == NULL || b->clock.mono_ms < task_runner->progress_ms + STALL_REPORT_MS)
         return NULL;
@@ -654,12 +658,85 @@ begin_next_bin(struct broker *b, struct task_runner *task_runner)
     const struct queue *next = task_restore_bin(b->state, &task.restore, task.restore.bin + 1);
     if (next == NULL)
         return false;
-    task.remaining[REMAINING_WAITING] += done == NULL ? 0 : done->counts.messages;
+    task.remaining[REMAINING_WAITING] +=
+        done == NULL ? 0 : done->counts.messages + bin_lag_count(done);
     task.restore.bin = task_runner->source = next->number;
     task_runner->seen = task_runner->last = (struct uuid){{0}};
+    task_runner->is_in_lag = false;
     decide(b, task_runner->lq, &task);
     timer_set(b, &task_runner->timer, b->clock.time_ms);
     return true;
+}
+
+/* Returns the lag that a restore copies next, or NULL. Only the leader evaluates a text search, and not
+ * in the archive. */
+static const struct bin_lag *
+next_lag(const struct broker *b, const struct queue *q, const struct queue_task *task)
+{
+    const struct queue *bin = state_queue(b->state, task->restore.bin);
+    return bin == NULL || task->key_size > 0 || message_match_is_set(&task->match)
+               ? NULL
+               : bin_next_lag(bin, q);
+}
+
+/* Continues a restore that has taken the messages of its bin. Returns false if it is complete. */
+static bool
+continue_restore(struct broker *b, struct task_runner *task_runner)
+{
+    const struct queue *q = task_runner->lq->queue;
+    if (next_lag(b, q, task_running(q, TASK_RESTORE)) == NULL) {
+        backfill_fini(b, &task_runner->backfill);
+        return begin_next_bin(b, task_runner);
+    }
+    task_runner->is_in_lag = true;
+    task_runner->backfill.progress_ms = b->clock.time_ms;
+    return true;
+}
+
+static void
+end_restore(struct broker *b, struct task_runner *task_runner)
+{
+    end(b, task_runner, task_runner->has_gap ? TASK_FAILED : TASK_FINISHED,
+        task_runner->has_gap ? FAILURE_ARCHIVE_GONE : 0);
+}
+
+/* Runs one step of a restore in the lags of its bin. */
+static void
+lag_step(struct broker *b, struct task_runner *task_runner)
+{
+    /* Work on a copy, because the step reallocates the queue's task list. */
+    struct queue_task task = *task_running(task_runner->lq->queue, TASK_RESTORE);
+    const struct bin_lag *lag = next_lag(b, task_runner->lq->queue, &task);
+    struct backfill_result result = {};
+    if (task.max != 0 && task.moved >= task.max) {
+        end_restore(b, task_runner);
+        return;
+    }
+    if (lag == NULL) {
+        if (!continue_restore(b, task_runner))
+            end_restore(b, task_runner);
+        return;
+    }
+    if (topic_segment_at(state_queue(b->state, lag->topic)->topic, lag->cursor.position) == NULL) {
+        task_runner->has_gap = true;
+        batch_apply(b, NULL, true,
+                    &(struct record){.type = RECORD_BIN_NOTE,
+                                     .queue = task.restore.bin,
+                                     .bin_note.kind = BIN_NOTE_TRIMMED});
+    } else {
+        task.topic = lag->topic;
+        task.cursor = lag->cursor;
+        task.from_ms = lag->from_ms;
+        task.before_ms = UINT64_MAX;
+        uint64_t left = task.max != 0 ? task.max - task.moved : UINT32_MAX;
+        result = backfill_restore(b, &task_runner->backfill, &task, lag->end,
+                                  (uint32_t)min_u64(left, step_messages(&task)));
+    }
+    if (result.is_done)
+        end(b, task_runner, TASK_FAILED, result.failure);
+    else
+        timer_set(b, &task_runner->timer,
+                  b->clock.time_ms + result.pause_ms + share_ms(&task, result.count));
 }
 
 /* Runs one step of a redrive or move, and then ends the task or schedules its next step.
@@ -684,11 +761,13 @@ move_step(struct broker *b, struct task_runner *task_runner)
         add_step(b, task_runner, &task, &step);
     bytes_fini(&step.chosen);
     bytes_fini(&step.moves);
-    bool is_done =
-        is_at_max || (is_at_end && !(task.kind == TASK_RESTORE && begin_next_bin(b, task_runner)));
+    bool is_done = is_at_max ||
+                   (is_at_end && !(task.kind == TASK_RESTORE && continue_restore(b, task_runner)));
     unsigned failure = 0;
     if (is_done)
-        failure = task_runner->has_strays ? FAILURE_NO_SOURCE_QUEUE : 0;
+        failure = task_runner->has_strays ? FAILURE_NO_SOURCE_QUEUE
+                  : task_runner->has_gap  ? FAILURE_ARCHIVE_GONE
+                                          : 0;
     else if (step.error == FAILURE_TARGET_EXPIRES || step.error == FAILURE_MAY_EXPIRE ||
              (is_immediate(&task) && step.error != 0))
         failure = step.error == FAILURE_TARGET_FULL ? FAILURE_QUEUE_FULL : step.error;
@@ -728,13 +807,15 @@ task_runner_step(struct broker *b, struct task_runner *task_runner)
     use_queues(b, task_runner, task);
     if (task_is_replay(task->kind))
         replay_step(b, task_runner, task);
+    else if (task_runner->is_in_lag && !b->is_quiet)
+        lag_step(b, task_runner);
     else if (task_runner->batch >= b->batches.first || b->is_quiet)
         timer_set(b, &task_runner->timer, b->clock.time_ms + COMMIT_RETRY_MS);
     else if (task->target != 0 && state_queue(b->state, task->target) == NULL)
         end(b, task_runner, TASK_FAILED, FAILURE_NO_TARGET);
     else if (task->kind == TASK_RESTORE && state_queue(b->state, task->restore.bin) == NULL) {
         if (!begin_next_bin(b, task_runner))
-            end(b, task_runner, TASK_FINISHED, 0);
+            end_restore(b, task_runner);
     } else if (task_source(b->state, task_runner->lq->queue, task_scan_kind(task))->number !=
                task_runner->source)
         /* The permissions were checked for another dead-letter queue. */

@@ -18,8 +18,10 @@
 #include "broker/publish/copy.h"
 #include "broker/publish/duplicates.h"
 #include "broker/publish/pending.h"
+#include "broker/publish/unroutable.h"
 #include "broker/tenant/publish_rate.h"
 #include "broker/topic/fanout.h"
+#include "broker/topic/route.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/dedup.h"
 #include "queue/message/outcomes.h"
@@ -138,6 +140,8 @@ publish_message(struct broker *b,
     struct blob *body = publish->body;
     const struct message_fields *f = &publish->fields;
     uint32_t body_size = body->size - f->key_size - f->attributes_size - f->job_size;
+    if (topic_is_exchange(q) && route_latest(b)->count == 0)
+        q->totals.unroutable += unroutable_route(b, q, tenant, publish);
     /* As in RabbitMQ, a quorum queue syncs every message. fanout_publish() does so for topics. */
     if (f->durability == 1 && declaration_is_quorum(metadata_slice(q->metadata)))
         publish->fields.durability = 2;

@@ -1,66 +1,235 @@
-/* The leader creates the bin with a BIN_CREATE record, and then publishes to it as to a queue. */
+/* The leader creates a bin with a BIN_CREATE or BIN_NOTE record, and then publishes to it as to a queue.
+ * The bins of an exchange's message are its route, so they share one record and one body. */
 #include "broker/publish/unroutable.h"
 
 #include "broker/core/internal.h"
 #include "broker/publish/admission.h"
 #include "broker/publish/publish.h"
+#include "broker/topic/route.h"
+#include "broker/trash/bin_shares.h"
+#include "broker/trash/unroutable_report.h"
+#include "filter/bindings.h"
 #include "queue/topic/topic.h"
 #include "queue/trash/trash.h"
+#include "rpc/transaction.h"
 
-#define DEFAULT_EXCHANGE_NAME "amq.default"
+/* An unroutable message, and the bins that keep it. */
+struct stray {
+    struct broker *b;
+    const struct publish_fields *publish;
+    struct filter_view view;
+    const struct queue *object; /* The stored exchange, or NULL. */
+    struct slice exchange;      /* Its stored name, or empty if nothing is kept. */
+    /* For the default exchange, the stored name of the queue that the first routing key asks for. */
+    struct slice queue;
+    bool is_direct;
+    struct deleted_route deleted;
+    uint32_t count;
+    struct queue *bins[DELETED_ROUTE_QUEUES];
+    char buffers[2][STORED_NAME_BYTES + 1];
+};
 
-/* Returns the stored name of the exchange that has failed to route a message to the target, or an empty
- * slice if the loss is intended. The result borrows from `target` or `buffer`. */
-static struct slice
-find_exchange(const struct state *s, struct slice target, char buffer[STORED_NAME_BYTES + 1])
+/* --- Finding the receivers --- */
+
+static void
+find_by_names(struct stray *m, struct slice host)
 {
-    const struct queue *q = state_queue_by_name(s, target);
+    char name[STORED_NAME_BYTES + 1];
+    struct routing_keys keys = bindings_keys(&m->view);
+    m->queue = virtual_host_store_target(host, keys.key, m->buffers[1]);
+    do
+        deleted_route_add_name(m->b, virtual_host_store_target(host, keys.key, name), &m->deleted);
+    while (bindings_next_key(&m->view, &keys));
+}
+
+static void
+find_receivers(struct stray *m, struct slice target)
+{
+    const struct state *s = m->b->state;
+    const bool is_host = slice_begins_with(target, TRANSACTION_HOST_PREFIX);
     const struct hosted_name parts = virtual_host_split(target);
-    const struct slice name = slice_from_text(DEFAULT_EXCHANGE_NAME);
-    if (slice_begins_with(target, TRANSACTION_HOST_PREFIX))
-        return virtual_host_join(slice_after(target, strlen(TRANSACTION_HOST_PREFIX)), name, true,
-                                 buffer);
-    if (!name_is_topic(target)) /* A reply to a client that has left is of no use. */
-        return name_is_reserved(target) ? (struct slice){}
-                                        : virtual_host_join(parts.host, name, true, buffer);
-    bool is_kept = q == NULL ? routing_standard_type(parts.name) == ROUTING_DIRECT
-                             : q->topic->routing.type == ROUTING_DIRECT &&
-                                   q->settings[SETTING_EXPECT_DROPS] == 0;
-    return is_kept ? target : (struct slice){};
+    if (!is_host && name_is_topic(target)) {
+        m->exchange = target;
+        m->object = state_queue_by_name(s, target);
+        m->is_direct = ROUTING_DIRECT == (m->object != NULL ? m->object->topic->routing.type
+                                                            : routing_standard_type(parts.name));
+        if (m->object != NULL)
+            deleted_route_add_bound(m->b, m->object, &m->view, &m->deleted);
+        return;
+    }
+    if (!is_host && name_is_reserved(target)) /* A reply to a client that has left is of no use. */
+        return;
+    const struct slice host =
+        is_host ? slice_after(target, strlen(TRANSACTION_HOST_PREFIX)) : parts.host;
+    m->exchange =
+        virtual_host_join(host, slice_from_text(DEFAULT_EXCHANGE_NAME), true, m->buffers[0]);
+    m->object = state_queue_by_name(s, m->exchange);
+    m->is_direct = true;
+    m->queue = target;
+    if (is_host)
+        find_by_names(m, host);
+    else
+        deleted_route_add_name(m->b, target, &m->deleted);
+}
+
+/* The caller must call stray_fini(). */
+static void
+stray_init(struct stray *m,
+           struct broker *b,
+           struct slice target,
+           const struct publish_fields *publish)
+{
+    m->b = b;
+    m->publish = publish;
+    m->object = NULL;
+    m->exchange = m->queue = (struct slice){};
+    m->is_direct = false;
+    m->count = m->deleted.count = 0;
+    route_view_init(&m->view, publish);
+    if (trash_is_enabled(b->state) && !b->is_full && publish->if_unroutable != UNROUTABLE_RETURN)
+        find_receivers(m, target);
+}
+
+static void
+stray_fini(struct stray *m)
+{
+    work_charge(m->b, m->view.steps);
+    filter_view_fini(&m->view);
 }
 
 static bool
-has_space(const struct broker *b, uint64_t cost_bytes)
+is_silenced(const struct stray *m)
 {
-    return !b->is_full && disk_space_allows_page_out(b) && !memory_is_short(b) &&
-           memory_fits_below_reserves(b, cost_bytes);
+    return m->object != NULL && m->object->settings[SETTING_EXPECT_DROPS] != 0;
 }
 
-void
-unroutable_keep(struct broker *b, struct slice target, struct publish_fields *publish)
+static bool
+needs_exchange_bin(const struct stray *m)
 {
-    char buffer[STORED_NAME_BYTES + 1];
-    const struct slice exchange = find_exchange(b->state, target, buffer);
-    const uint64_t cost_bytes = admission_charge(publish).resident_bytes;
-    if (exchange.size == 0 || !trash_is_enabled(b->state) || !has_space(b, cost_bytes))
-        return;
+    return m->deleted.count == 0 && m->is_direct && m->publish->if_unroutable == UNROUTABLE_KEEP &&
+           !is_silenced(m);
+}
+
+/* --- Opening the bins --- */
+
+static bool
+may_create_bin(const struct state *s)
+{
+    return s->trash.bins.count < trash_bins_max(s);
+}
+
+static struct queue *
+open_exchange_bin(struct broker *b, struct slice exchange)
+{
     const uint64_t now_ms = batch_begin(b, true);
-    if (trash_exchange_bin(b->state, exchange, now_ms) == NULL &&
-        b->state->trash.bins.count < trash_bins_max(b->state))
+    if (trash_exchange_bin(b->state, exchange, now_ms) == NULL && may_create_bin(b->state))
         batch_apply(b, NULL, true,
                     &(struct record){.type = RECORD_BIN_CREATE, .exchange = exchange});
-    struct queue *bin = trash_exchange_bin(b->state, exchange, now_ms);
+    return trash_exchange_bin(b->state, exchange, now_ms);
+}
+
+static struct queue *
+open_sequel(struct broker *b, const struct queue *deletion)
+{
+    const uint64_t now_ms = batch_begin(b, true);
+    if (trash_sequel_bin(deletion, now_ms) == NULL && may_create_bin(b->state))
+        batch_apply(b, NULL, true,
+                    &(struct record){.type = RECORD_BIN_NOTE,
+                                     .queue = deletion->number,
+                                     .bin_note.kind = BIN_NOTE_SEQUEL});
+    return trash_sequel_bin(deletion, now_ms);
+}
+
+/* Adds the bin, which may be NULL, to m->bins, or counts the message there as missed. Each of the
+ * copies up to this one needs the message's size if they do not share a record. */
+static void
+offer(struct stray *m, struct queue *bin, uint64_t account, bool is_shared, bool is_reported)
+{
+    struct broker *b = m->b;
     if (bin == NULL)
         return;
-    if (bin_is_full(bin, cost_bytes)) {
-        if (bin_missed(bin) == 0) /* One record marks the bin as incomplete. */
-            leader_queue_replicate_ledger(b, leader_queue_use(bin), 1);
-        return;
-    }
-    /* The address of `publish` tells the publisher's node which of its bodies the record has. */
-    struct blob *body = blob_get(publish->body);
-    uint64_t required_batch;
-    (void)publish_message(b, leader_queue_use(bin), bin->tenant, publish, &required_batch);
-    publish->body = body;
+    const struct slice key = bindings_routing_key(&m->view);
+    const uint64_t cost_bytes = admission_charge(m->publish).resident_bytes;
+    const uint32_t copies = is_shared ? 1 : m->count + 1;
+    bool fits_entry =
+        copies == 1 ||
+        admission_fits_entry(bin, copies,
+                             ROUTE_NAMES_SPARE_BYTES + (uint64_t)copies * m->publish->body->size);
+    if (is_reported)
+        unroutable_report(b, bin, key);
+    if (fits_entry && disk_space_allows_page_out(b) && !memory_is_short(b) &&
+        memory_fits_below_reserves(b, copies * cost_bytes) &&
+        bin_shares_admit(bin, account, key, cost_bytes))
+        m->bins[m->count++] = bin;
+    else
+        leader_queue_replicate_ledger(b, leader_queue_use(bin), 1);
     bin->bin->is_changed = b->state->trash.is_changed = true;
+}
+
+/* A queue that has ended by its own rule is expected to miss messages. */
+static void
+open_bins(struct stray *m, const struct tenant *tenant, bool is_shared)
+{
+    struct broker *b = m->b;
+    if (needs_exchange_bin(m)) {
+        const uint64_t number = m->queue.size == 0 && m->object != NULL ? m->object->number : 0;
+        offer(m, open_exchange_bin(b, m->exchange), tenant->account, is_shared,
+              !unroutable_is_late(b->state, number, m->queue, &m->view));
+    }
+    for (uint32_t i = 0; i < m->deleted.count; i++) {
+        const struct queue *deletion = m->deleted.bins[i];
+        offer(m, open_sequel(b, deletion), tenant->account, is_shared,
+              deletion->bin->cause == TRASH_DELETED && !is_silenced(m));
+    }
+}
+
+/* --- Storing the message --- */
+
+void
+unroutable_keep(struct broker *b,
+                struct slice target,
+                const struct tenant *tenant,
+                struct publish_fields *publish)
+{
+    struct stray m;
+    stray_init(&m, b, target, publish);
+    open_bins(&m, tenant, false);
+    stray_fini(&m);
+    /* The address of `publish` tells the publisher's node which of its bodies the record has. */
+    struct blob *body = publish->body;
+    for (uint32_t i = 0; i < m.count; i++) {
+        uint64_t required_batch;
+        publish->fields.durability =
+            publish->fields.durability == 0 ? 1 : publish->fields.durability;
+        publish->body = blob_get(body);
+        (void)publish_message(b, leader_queue_use(m.bins[i]), tenant, publish, &required_batch);
+    }
+    publish->body = body;
+}
+
+bool
+unroutable_route(struct broker *b,
+                 const struct queue *exchange,
+                 const struct tenant *tenant,
+                 const struct publish_fields *publish)
+{
+    if (publish->if_unroutable != UNROUTABLE_KEEP && b->state->trash.bins.count == 0)
+        return false;
+    struct stray m;
+    stray_init(&m, b, slice_from_text(exchange->name), publish);
+    open_bins(&m, tenant, true);
+    stray_fini(&m);
+    route_set_queues(b, m.bins, m.count);
+    return m.count > 0;
+}
+
+uint64_t
+unroutable_max_bytes(struct broker *b, struct slice target, const struct publish_fields *publish)
+{
+    struct stray m;
+    stray_init(&m, b, target, publish);
+    stray_fini(&m);
+    const uint64_t further = excess_u64(m.deleted.count, 1);
+    return further * (BATCH_RECORD_FIXED_BYTES +
+                      (m.queue.size > 0 ? transaction_send_bytes(publish) : ROUTE_ENTRY_BYTES));
 }

@@ -1,18 +1,39 @@
-/* Keeps in the trash the persistent publishes that the default exchange or a direct exchange cannot
- * route. Those exchanges name their receivers, so such a message is work whose queue or binding is
- * missing. The other exchanges drop messages without a subscriber by design.
+/* Keeps in the trash the publishes that reach no queue, unless their publisher is told so:
  *
- * Leader only, and core thread only. */
+ * - A message that a deleted queue would have received enters a further bin of that queue, whatever
+ *   its exchange and durability (broker/trash/deleted_routes.h).
+ * - Any other persistent AMQP 0-9-1 message of the default exchange or a direct exchange enters a bin
+ *   of that exchange. Those exchanges name their receivers, so the message is work whose queue or
+ *   binding is missing. The other exchanges drop messages without a subscriber by design.
+ *
+ * A message for which its bin has no space is counted there as missed. A publish that finds a queue
+ * never gets here. Leader only, and core thread only. */
 #ifndef HF_BROKER_UNROUTABLE_H
 #define HF_BROKER_UNROUTABLE_H
 
 #include "rpc/rpc.h"
 
 struct broker;
+struct queue;
+struct tenant;
 
-/* Stores a copy of an unroutable message in its exchange's bin, or does nothing if the trash does not
- * accept it or has no space. `target` is the name of the send's transaction_target. The caller keeps its
- * reference to publish->body, and must have pinned or tied the batch. */
-void unroutable_keep(struct broker *b, struct slice target, struct publish_fields *publish);
+/* Keeps an unroutable send whose target, which is the name of a transaction_target, is no exchange
+ * object. The caller keeps its reference to publish->body, and must have pinned or tied the batch. */
+void unroutable_keep(struct broker *b,
+                     struct slice target,
+                     const struct tenant *tenant,
+                     struct publish_fields *publish);
+
+/* Adds the bins that keep a message of this exchange to the latest route, which must be empty. Returns
+ * true if there are any. */
+bool unroutable_route(struct broker *b,
+                      const struct queue *exchange,
+                      const struct tenant *tenant,
+                      const struct publish_fields *publish);
+
+/* Returns by how much the copies of an unroutable send after the first one enlarge a log entry.
+ * `target` is the name of its transaction_target. */
+uint64_t
+unroutable_max_bytes(struct broker *b, struct slice target, const struct publish_fields *publish);
 
 #endif

@@ -409,6 +409,7 @@ struct step {
     struct addition added;
     uint64_t admitted_bytes; /* The memory that remains for the step's messages. */
     struct cursor cursor;
+    uint64_t end_sequence; /* Unless it is 0, the step ends before this message. */
     struct bytes messages;
     uint32_t count;
     struct uuid last_id; /* The id of the last message in `messages`. */
@@ -422,7 +423,7 @@ struct step {
 static bool
 repeats_messages(const struct backfill *f)
 {
-    return f->timer->kind == TIMER_TASK || f->is_rewound;
+    return (f->timer->kind == TIMER_TASK && !f->is_restore) || f->is_rewound;
 }
 
 static bool
@@ -520,7 +521,7 @@ add_message(struct backfill *f, struct step *step, const struct record_publish *
     if (!step->is_dry) {
         f->next_bytes = publish->fields.body_size;
         if (!has_capacity(step->capacity) || !next_fits(f, step) ||
-            (step->task != NULL && is_ahead_of_catch_up(step->sub, step->cursor)))
+            (step->task != NULL && !f->is_restore && is_ahead_of_catch_up(step->sub, step->cursor)))
             return false;
         f->next_bytes = 0;
         /* A log record must not add the same message id twice, but an imported archive
@@ -579,6 +580,7 @@ scan(struct backfill *f, struct step *step, struct slice bytes)
         step->is_past = step->task != NULL ? publish.fields.received_ms >= step->task->before_ms
                                            : position_ends_before(&step->sub->fields.position,
                                                                   publish.fields.received_ms);
+        step->is_past |= step->end_sequence != 0 && sequence >= step->end_sequence;
         if (step->is_past || filter_wait_ms(f, step) > 0 ||
             (is_failed_rewind(step) &&
              sequence >= step->sub->fields.position.rewind.origin.sequence) ||
@@ -765,6 +767,39 @@ backfill_replay(struct broker *b, struct backfill *f, const struct queue_task *t
     step.may_read = has_capacity(step.capacity) && !f->is_ahead;
     uint64_t pause_ms = advance(b, f, &step);
     return (struct backfill_result){step.is_past, 0, step.count, pause_ms};
+}
+
+/* Unlike a replay, it does not wait for consumers, because the queue had these messages before. */
+struct backfill_result
+backfill_restore(struct broker *b,
+                 struct backfill *f,
+                 const struct queue_task *task,
+                 uint64_t end_sequence,
+                 uint32_t max)
+{
+    const struct queue *q = f->lq->queue;
+    if (f->topic != task->topic ||
+        f->read.request.segment + f->read.request.offset != task->cursor.position)
+        backfill_fini(b, f);
+    f->topic = task->topic;
+    f->is_restore = true;
+    if (trim_check_keeps(q->settings, q) != FAILURE_NONE)
+        return (struct backfill_result){.is_done = true, .failure = FAILURE_TARGET_EXPIRES};
+    struct step step = {
+        .sub = subscription_of_task(b->state, q, task),
+        .task = task,
+        .capacity = {max, excess_u64(memory_queue_max_bytes(b, q), memory_queue_used_bytes(q))},
+        .mode = ADMIT_OPERATOR,
+        .cursor = task->cursor,
+        .end_sequence = end_sequence,
+    };
+    step.may_read = has_capacity(step.capacity) && !lacks_disk_space(b, q);
+    uint64_t pause_ms = advance(b, f, &step);
+    if (b->clock.time_ms < f->progress_ms + TASK_STALL_TIMEOUT_MS)
+        return (struct backfill_result){.count = step.count, .pause_ms = pause_ms};
+    return (struct backfill_result){.is_done = true,
+                                    .failure = f->failing_ms != 0 ? FAILURE_ARCHIVE_READ
+                                                                  : FAILURE_TARGET_FULL};
 }
 
 /* --- Catch-up --- */

@@ -48,6 +48,7 @@ struct backfill {
     bool lacks_memory; /* True if the last step was not admitted. */
     bool is_ahead;     /* True if a replay waited for the catch-up at the last step. */
     bool is_rewound;   /* True if a catch-up is replaying messages (broker/lifecycle/rewind.h). */
+    bool is_restore;   /* True for backfill_restore(). */
     bool is_suspect;
     bool is_full; /* True if the subscription was full at the last step. */
     /* The id of the next message to copy if the subscription still contains a message
@@ -76,6 +77,15 @@ struct backfill_queue {
  * timer for the next step. */
 struct backfill_result
 backfill_replay(struct broker *b, struct backfill *f, const struct queue_task *task, uint32_t max);
+
+/* Works like backfill_replay() for the messages from task->cursor up to end_sequence, of which the first
+ * must be in the archive. The queue must have a subscription to task->topic. The result is done only if
+ * it has failed. */
+struct backfill_result backfill_restore(struct broker *b,
+                                        struct backfill *f,
+                                        const struct queue_task *task,
+                                        uint64_t end_sequence,
+                                        uint32_t max);
 
 /* Releases the backfill's archive read and its data, if it has one. The backfill
  * remains usable. */

@@ -58,8 +58,8 @@ router_free(struct router *r)
     mem_free(r);
 }
 
-static void
-view_init(struct filter_view *view, const struct publish_fields *publish)
+void
+route_view_init(struct filter_view *view, const struct publish_fields *publish)
 {
     struct message_fields f = publish->fields;
     struct labels labels = publish_labels(publish);
@@ -71,7 +71,7 @@ size_t
 route_copy_key(const struct publish_fields *publish, uint8_t out[UINT8_MAX])
 {
     struct filter_view view;
-    view_init(&view, publish);
+    route_view_init(&view, publish);
     struct slice key = bindings_routing_key(&view);
     size_t size = min_u64(key.size, UINT8_MAX);
     if (size > 0)
@@ -224,7 +224,7 @@ begin_walk(struct walk *w)
     r->latest = (struct route){.first = r->kept};
     r->destinations.size = r->kept * sizeof(struct route_destination);
     bytes_clear(&r->topics);
-    view_init(&w->view, w->publish);
+    route_view_init(&w->view, w->publish);
     if (filter_pace_wait_ms(w->how->tenant->publish_filter_pace_ns, r->b->clock.mono_ms) > 0)
         w->code = FAILURE_FILTER_RATE;
     return w->code == FAILURE_NONE;
@@ -364,6 +364,17 @@ route_log(struct broker *b, struct leader_queue *lq)
     topic_set_route(lq->queue->topic, record.route);
     batch_add(b, lq, &record);
     return order;
+}
+
+void
+route_set_queues(struct broker *b, struct queue *const *queues, uint32_t count)
+{
+    struct router *r = b->router;
+    r->destinations.size = r->kept * sizeof(struct route_destination);
+    r->latest = (struct route){.first = r->kept, .count = count, .copies = count};
+    for (uint32_t i = 0; i < count; i++)
+        bytes_put(&r->destinations, &(struct route_destination){.queue = queues[i]},
+                  sizeof(struct route_destination));
 }
 
 void

@@ -25,6 +25,7 @@
 #define ROUTE_NAMES_SPARE_BYTES (512u << 10)
 
 struct broker;
+struct filter_view;
 struct leader_queue;
 struct queue;
 
@@ -58,6 +59,8 @@ struct router *router_new(struct broker *b);
 /* Frees the result of router_new(). */
 void router_free(struct router *r);
 
+/* Works like filter_view_init() for a message that is not yet stored. */
+void route_view_init(struct filter_view *view, const struct publish_fields *publish);
 /* Copies the start of the first routing key of a message to `out`, and returns its size. */
 size_t route_copy_key(const struct publish_fields *publish, uint8_t out[UINT8_MAX]);
 /* Finds the route of a message, and checks the limits of its queues. Returns 0 or an error code. */
@@ -84,6 +87,8 @@ struct admission_result route_result(const struct broker *b);
 const struct route *route_latest(const struct broker *b);
 /* Returns true if topic_has_revoked_route() is true for a topic that route_check() has just visited. */
 bool route_has_revoked_part(const struct broker *b);
+/* Replaces the latest route with one that gives a copy to each of these queues. */
+void route_set_queues(struct broker *b, struct queue *const *queues, uint32_t count);
 /* Sets `failed` of the latest route to NULL. An admission that ends before its walk leaves it so. */
 void route_clear_failed(struct broker *b);
 /* Returns destination i, also if its queue gets no copy. */

@@ -5,7 +5,7 @@
 #include "broker/core/internal.h"
 #include "broker/lifecycle/name_walk.h"
 #include "queue/task.h"
-#include "queue/trash/trash.h"
+#include "queue/trash/bin_notes.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -15,7 +15,7 @@
 uint64_t
 eviction_count_messages(const struct queue *bin)
 {
-    return bin->counts.messages;
+    return bin->counts.messages + bin_lag_count(bin);
 }
 
 static void

@@ -479,6 +479,10 @@ fill_request(struct amqp091 *a, struct transaction *t)
         struct publish *p = publish_of(list_first(&publisher->unsent));
         if (t->size_bytes > 0 && (is_commit(p) || is_requeue(p) != has_requeues))
             break;
+        /* The flag reports_unroutable applies to all sends of a request. */
+        if (t->send_count > 0 && p->link == NULL && !p->is_lookup &&
+            p->is_mandatory != t->reports_unroutable)
+            break;
         has_requeues = is_requeue(p);
         t->is_plain_publish = !is_commit(p);
         a->stream->pending_bytes -= body_bytes_of(p);

@@ -15,7 +15,9 @@
 #define METADATA_ALTERNATE       "alternate-exchange"
 #define METADATA_ALTERNATE_TOPIC "alternateTopic"
 
-#define ROUTING_DELAYED_NAME "x-delayed-message"
+#define ROUTING_DELAYED_NAME  "x-delayed-message"
+/* The name by which commands and replies refer to the exchange whose name is empty. */
+#define DEFAULT_EXCHANGE_NAME "amq.default"
 
 enum routing_type {
     ROUTING_NONE, /* An ordinary topic. */

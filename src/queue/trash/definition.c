@@ -216,9 +216,7 @@ bin_restored_queue(const struct queue *bin)
 bool
 bin_is_spent(const struct queue *bin)
 {
-    bool only_counts_missed = bin_missed(bin) > 0 && bin->ledger.entered == bin_missed(bin) &&
-                              bin->bin->cause == TRASH_UNROUTABLE;
-    return bin->counts.messages == 0 && bin_lag_count(bin) == 0 && !only_counts_missed &&
+    return bin->counts.messages == 0 && bin_lag_count(bin) == 0 && !bin_only_counts_missed(bin) &&
            !bin_awaits_restore(bin) && bin_restored_queue(bin) == NULL;
 }
 

@@ -106,6 +106,14 @@ bin_awaits_restore(const struct queue *bin)
 /* Returns the queue that a restore has created from the bin, or NULL if there is none any more. */
 struct queue *bin_restored_queue(const struct queue *bin);
 
+/* Returns true if the bin has had no space for any of its unroutable messages. It stays to report them. */
+static inline bool
+bin_only_counts_missed(const struct queue *bin)
+{
+    return bin->bin->cause == TRASH_UNROUTABLE && bin_missed(bin) > 0 &&
+           bin->ledger.entered == bin_missed(bin);
+}
+
 /* Returns true if the bin has no use any more. An emptied bin stays as long as the queue that was
  * created from it, so that a repeated restore succeeds. */
 bool bin_is_spent(const struct queue *bin);

@@ -22,6 +22,7 @@
 #include "broker/delivery/trim.h"
 #include "broker/operator/dead_letter_notes.h"
 #include "broker/operator/operate.h"
+#include "broker/trash/purge_bins.h"
 #include "protocol/content/description.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
@@ -45,6 +46,7 @@ struct bulk_context {
     bool is_all;
     bool is_dry;
     bool may_expire;
+    bool has_begun;
     char queue[STORED_NAME_BYTES + 1];
     char origin[STORED_NAME_BYTES + 1]; /* bulk.origin may point to it. */
     uint64_t number;                    /* The queue's number. */
@@ -298,8 +300,8 @@ reply(struct command *command, const struct bulk_context *context)
     else if (q != NULL && context->bulk.states == BULK_STATE_DEAD)
         dead_letters_report_left(s, q, &w, "; ", &command->text);
     if (!is_redrive && !context->bulk.is_promotion)
-        command_put_outlook(command, &w, &context->removal,
-                            context->done + context->in_trash.count);
+        command_put_outlook(command, &w, &context->removal, context->done + context->in_trash.count,
+                            context->skipped);
     if (context->is_dry && context->may_expire)
         command_warn_of_expiry(command, &w);
     json_object_end(&w);
@@ -370,6 +372,12 @@ step_done_cb(struct command *command)
     step(command);
 }
 
+static bool
+is_undoable_purge(const struct bulk_context *context)
+{
+    return !context->is_dry && !context->bulk.is_redrive && context->removal.cause == TRASH_PURGED;
+}
+
 static void
 step(struct command *command)
 {
@@ -389,6 +397,11 @@ step(struct command *command)
         !caller_require_shared(command, ACCESS_MANAGE, q))
         return;
     context->bulk.max = context->is_all ? 0 : context->left;
+    if (is_undoable_purge(context) && !context->has_begun) {
+        purge_bins_close(command_broker(command), q);
+        context->removal.next_bin = command_state(command)->trash.next_number;
+    }
+    context->has_begun = true;
     enum status st = broker_bulk(command_broker(command), slice_from_text(context->queue),
                                  &context->bulk, context->is_dry, &context->result);
     if (!command_has_scanned(command, st, step))
@@ -414,6 +427,12 @@ step(struct command *command)
     if (st != ST_OK) {
         command_fail_status(command, st, "the queue no longer exists");
         return;
+    }
+    if (is_undoable_purge(context) &&
+        (!context->result.has_more ||
+         (!context->is_all && context->result.count == context->left))) {
+        purge_bins_close(command_broker(command), q);
+        context->result.batch = broker_barrier(command_broker(command));
     }
     command->then_cb = step_done_cb;
     command_extend(command);

@@ -6,6 +6,7 @@
 #include "admin/authz.h"
 #include "admin/commands/table.h"
 #include "admin/commands/task.h"
+#include "admin/commands/trash/outlook.h"
 #include "admin/commands/trash/selection.h"
 #include "base/mem.h"
 #include "base/text/plural.h"
@@ -13,6 +14,7 @@
 #include "broker/trash/recreate.h"
 #include "queue/metadata_fields.h"
 #include "queue/topic/subscription.h"
+#include "queue/trash/bin_notes.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -27,6 +29,8 @@ struct restore {
     uint64_t home; /* The number of the bin that has or had the target's definition, or 0. */
     bool creates;  /* True if this command creates the target. */
     bool includes_dlq;
+    uint64_t first;  /* The start of search.bins before the search has advanced it. */
+    uint64_t undone; /* The number of the bin if --bin names that of a purge or deletion, or 0. */
     char causes[CAUSES_BYTES]; /* The result of list_mixed_causes(). */
     struct recreation recreation;
 };
@@ -36,7 +40,7 @@ struct restore {
 static bool
 has_contents(const struct queue *bin)
 {
-    return bin->counts.messages > 0;
+    return bin->counts.messages + bin_lag_count(bin) > 0;
 }
 
 /* Returns the oldest bin of the source that the command names, or NULL. A queue has precedence over an
@@ -122,6 +126,7 @@ plan(const struct command *command, struct restore *r, const struct queue *first
     const struct queue *target = state_queue_by_name(s, slice_from_text(source));
     const struct queue *home = find_home(command, bins, first);
     r->creates = target == NULL && home != NULL;
+    r->undone = o->bin != NULL && first->bin->cause >= TRASH_PURGED ? first->number : 0;
     r->includes_dlq = trash_keeps_definitions(s) && is_dedicated(target, home);
     if (r->includes_dlq)
         (void)snprintf(bins->sources[1], sizeof bins->sources[1], "%.*s" SUBSCRIPTION_DLQ_SUFFIX,
@@ -144,11 +149,11 @@ list_mixed_causes(const struct command *command,
     size_t size = 0;
     SELECTED_BIN_FOREACH (bin, command, bins) {
         /* What was sent to a deleted queue belongs to its deletion. */
-        if (bin->counts.messages == 0 || (bin->bin->cause == TRASH_UNROUTABLE &&
-                                          !name_is_topic(slice_from_text(bin->bin->source_name))))
+        if (!has_contents(bin) || (bin->bin->cause == TRASH_UNROUTABLE &&
+                                   !name_is_topic(slice_from_text(bin->bin->source_name))))
             continue;
         causes += messages[bin->bin->cause] == 0;
-        messages[bin->bin->cause] += bin->counts.messages;
+        messages[bin->bin->cause] += bin->counts.messages + bin_lag_count(bin);
     }
     ret_text[0] = '\0';
     for (enum trash_cause cause = 0; causes > 1 && cause < TRASH_CAUSES; cause++)
@@ -266,6 +271,13 @@ put_definition(struct command *command, struct json_writer *w, const struct rest
     json_put_u64(w, "left_out_count", done->left_out_count);
     if (done->left_out_count > LEFT_OUT_LISTED_MAX)
         bytes_printf(&note, "left out in all: %" PRIu64 "\n", done->left_out_count);
+    const struct queue *named = state_queue(command_state(command), r->undone);
+    struct bytes earlier = {};
+    if (named != NULL)
+        command_put_earlier_bins(command, w, named, &earlier);
+    if (earlier.size > 0)
+        bytes_printf(&note, "%.*s\n", (int)earlier.size - 1, (const char *)earlier.data + 1);
+    bytes_fini(&earlier);
     if (note.size > 0)
         json_put_text(w, "definition_note", slice_of(note.data, note.size - 1));
     bytes_put(&note, command->text.data, command->text.size);
@@ -273,11 +285,27 @@ put_definition(struct command *command, struct json_writer *w, const struct rest
     command->text = note;
 }
 
+/* Only an unfiltered restore to their own subscriptions copies the lags. */
+static void
+count_lags(struct command *command, struct restore *r)
+{
+    const struct options *o = &command->options;
+    struct bin_selection bins = r->search.bins;
+    bins.first = r->first;
+    if (o->filter != NULL || strcmp(r->target, bins.sources[0]) != 0)
+        return;
+    SELECTED_BIN_FOREACH (bin, command, &bins)
+        r->search.count += bin_lag_count(bin);
+    if (o->count != 0)
+        r->search.count = min_u64(r->search.count, o->count);
+}
+
 static void
 reply_dry_run_cb(struct command *command)
 {
-    const struct restore *r = command->context;
+    struct restore *r = command->context;
     const struct bin_search *search = &r->search;
+    count_lags(command, r);
     struct json_writer w = command_begin_json(command);
     json_put_string(&w, "queue", search->bins.sources[0]);
     json_put_string(&w, "to", r->target);
@@ -453,6 +481,7 @@ handle_trash_restore(struct command *command)
     } else if (command_begin_op(command)) {
         const struct queue *target = state_queue_by_name(s, slice_from_text(r->target));
         r->search.bulk.move_to = target == NULL ? 0 : target->number;
+        r->first = r->search.bins.first;
         r->search.done_cb = reply_dry_run_cb;
         command_search_bins(command);
     }

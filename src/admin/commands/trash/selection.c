@@ -7,6 +7,7 @@
 #include "broker/core/dead_letters.h"
 #include "broker/core/internal.h"
 #include "queue/message/bulk.h"
+#include "queue/trash/bin_notes.h"
 #include "queue/trash/definition.h"
 
 #include <stdio.h>
@@ -139,7 +140,7 @@ is_selected(const struct command *command, const struct bin_selection *s, const 
         return false;
     if (s->states != 0 && (s->states == BULK_STATE_DEAD) != (bin->is_dead || is_second))
         return false;
-    return (q->counts.messages > 0 ||
+    return (q->counts.messages + bin_lag_count(q) > 0 || bin_only_counts_missed(q) ||
             (s->includes_emptied ? !bin_is_spent(q) : bin_has_definition(q) && !bin_is_spent(q))) &&
            (command->options.vhost == NULL ||
             slice_equal(virtual_host_of(q->name), command_host(command))) &&

@@ -12,6 +12,7 @@
 #include "broker/core/internal.h"
 #include "broker/trash/erase_schedules.h"
 #include "queue/topic/routing_fields.h"
+#include "queue/trash/bin_notes.h"
 #include "queue/trash/definition.h"
 
 #include <inttypes.h>
@@ -56,7 +57,7 @@ put_bin(struct json_writer *w, const struct state *s, const struct queue *q)
     json_put_string(w, "cause", trash_cause_name(bin->cause));
     json_put_bool(w, "dead", bin->is_dead);
     put_definition(w, q);
-    json_put_u64(w, "messages", q->counts.messages);
+    json_put_u64(w, "messages", q->counts.messages + bin_lag_count(q));
     json_put_u64(w, "bytes", queue_resident_bytes(q) + q->counts.segment_bytes);
     json_put_u64(w, "created_ms", q->created_ms);
     json_put_u64(w, "ends_ms", q->created_ms + BIN_KEEP_MS);
@@ -173,7 +174,7 @@ delete_bins(struct command *command, struct trash_context *context)
     const struct queue *bin = selected_bin_from(command, &search->bins, 0);
     uint64_t count = 0;
     SELECTED_BIN_FOREACH (each, command, &search->bins) {
-        search->count += each->counts.messages;
+        search->count += each->counts.messages + bin_lag_count(each);
         context->definitions += bin_has_definition(each);
         count++;
     }

@@ -146,6 +146,18 @@ word_ended(struct wording *w, uint64_t count)
 }
 
 static void
+word_unroutable(struct wording *w, uint64_t count)
+{
+    (void)count;
+    bytes_put_text(&w->what, "unroutable messages");
+    bytes_put_text(&w->text, "Their publishers get confirms, but the messages reach no queue. They "
+                             "are in the trash.\n");
+    advise(w, "See 'holdfastctl problems' for the routing key, and for the command that restores "
+              "them.");
+    w->is_of_trash = true;
+}
+
+static void
 word_missed(struct wording *w, uint64_t count)
 {
     bytes_printf(&w->what, "%" PRIu64 " message%s missed", count, plural(count));
@@ -283,7 +295,7 @@ word_event(struct wording *w, const struct notice *n)
         {"archive.trimmed", word_trimmed},  {"task.end", word_task},
         {"cluster.leader", word_leader},    {"notify.gap", word_gap},
         {"notify.restored", word_restored}, {"notify.refused", word_refused},
-        {"notify.test", word_test},
+        {"notify.test", word_test},         {"msg.unroutable", word_unroutable},
     };
     if (json_find(&w->fields, "details") != NULL)
         (void)reply_parse(json_find(&w->fields, "details")->value, &w->details);
@@ -320,6 +332,7 @@ ending_of(const struct notice *n)
 static void
 word_problem(struct wording *w, const struct notice *n)
 {
+    w->is_of_trash = json_find(&w->fields, "bin") != NULL;
     put_member(&w->what, &w->fields, "kind");
     for (size_t i = 0; i < w->what.size; i++)
         if (w->what.data[i] == '-')
@@ -445,6 +458,7 @@ importance_of(const struct notice *n)
         {"notify.restored", ABOUT_LOSS},   {"no-consumer", ABOUT_NO_CONSUMER},
         {"dlq.grown", ABOUT_FAILURE},      {"archive.trimmed", ABOUT_WARNING},
         {"cluster.leader", ABOUT_WARNING}, {"notify.gap", ABOUT_WARNING},
+        {"msg.unroutable", ABOUT_LOSS},
     };
     if (n->has_ended)
         return n->rank == RANK_OUTAGE ? ABOUT_OUTAGE_END
