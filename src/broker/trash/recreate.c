@@ -12,6 +12,7 @@
 #include "broker/lifecycle/queue_lifecycle.h"
 #include "broker/lifecycle/topics.h"
 #include "broker/operator/dead_letter_notes.h"
+#include "broker/operator/metadata.h"
 #include "broker/operator/operate.h"
 #include "broker/tenant/access.h"
 #include "broker/tenant/authz.h"
@@ -324,6 +325,8 @@ restore_link(struct broker *b, const struct recreation *r, const struct definiti
     const struct name creator = name_of(route_creator(from));
     const char *reason =
         refusal_of(b, r, &(struct route){part, slice_from_text(creator.text), from});
+    if (reason == NULL && !broker_allows_dead_letters(to, part->name))
+        reason = "the dead-letter queue does not allow this source";
     if (reason != NULL && number == to->number)
         grants_remove_target(b, from);
     if (reason != NULL)
@@ -351,6 +354,16 @@ restore_position(const struct definition_part *part, const struct queue *topic)
         .is_paused = is_paused, .is_behind = is_paused, .cursor = topic->topic->end};
 }
 
+/* Returns true if the name of a binding's destination now belongs to a queue with a fixed source. */
+static bool
+refuses_binding(const struct queue *to, const struct queue *topic)
+{
+    if (to->purpose >= PURPOSE_SUBSCRIBER)
+        return to->subscription_count > 0;
+    return topic_is_exchange(topic) &&
+           (queue_is_topic_controlled(to) || queue_of_dlq(to->state, to) != NULL);
+}
+
 static const char *
 restore_binding(struct broker *b, const struct recreation *r, const struct definition_part *part)
 {
@@ -358,11 +371,14 @@ restore_binding(struct broker *b, const struct recreation *r, const struct defin
     const struct queue *topic = state_queue_by_name(b->state, part->name);
     if (topic == NULL || topic->topic == NULL)
         return missing_end(b, part->name);
-    if (state_queue_by_name(b->state, fields.queue) == NULL && !fields.options.outlives_queue)
+    const struct queue *to = state_queue_by_name(b->state, fields.queue);
+    if (to == NULL && !fields.options.outlives_queue)
         return missing_end(b, fields.queue);
     const struct subscription *now = subscription_find(topic, fields.queue);
     if (now != NULL)
         return slice_equal(now->fields.options.filter, fields.options.filter) ? NULL : IS_CHANGED;
+    if (to != NULL && refuses_binding(to, topic))
+        return IS_CHANGED;
     const char *reason = refusal_of(b, r, &(struct route){part, fields.creator, NULL});
     if (reason != NULL)
         return reason;

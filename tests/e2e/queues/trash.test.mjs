@@ -64,12 +64,10 @@ test("a deleted queue returns with its in-flight, delayed and dead messages, but
   await isPaged("deleted");
   assert.match((await t.json("queue delete deleted --dry-run")).trash_note, /for 7 days, except .* durability 0/);
   assert.equal((await t.json("queue delete deleted --yes")).bins.length, 2);
-  await t.refused(EXIT.notFound, /create it, or name another one/, "trash restore deleted --all");
-  await t.json("queue create deleted");
   await t.json("trash restore deleted --all");
-  assert.deepEqual((await idsOf("deleted")).sort(), [held, dead, ...rest.slice(0, -1)].sort());
+  assert.deepEqual((await idsOf("deleted")).sort(), [held, ...rest.slice(0, -1)].sort());
   const { delayed, dead_letter } = await t.show("deleted");
-  assert.deepEqual([delayed, dead_letter], [1, 0]);
+  assert.deepEqual([delayed, dead_letter], [1, 1]);
 });
 
 const RULES = {
@@ -188,7 +186,7 @@ test("a restore takes the oldest bin first, and leaves a job whose id is pending
   await t.json("queue delete twice --yes");
   const [pending] = await fill("twice", [{ body: "again", jobid: "report" }]);
   const { moved, remaining } = await t.json("trash restore twice --all --yes");
-  assert.deepEqual([moved, remaining, await causesOf("twice")], [2, 1, ["1 purged"]]);
+  assert.deepEqual([moved, remaining, await causesOf("twice")], [2, 1, ["1 purged", "0 deleted"]]);
   assert.deepEqual(
     (await t.consume("twice", 3)).map(({ id }) => id),
     [pending, old, newer],
