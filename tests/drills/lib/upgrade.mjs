@@ -10,6 +10,7 @@ import { parseArgs } from "node:util";
 import { ADMIN_TOUR } from "../../e2e/lib/admin_tour.mjs";
 import { Cluster, root, sleep, until } from "../../e2e/lib/harness.mjs";
 import { Additions } from "./upgrade/additions.mjs";
+import { Bins } from "./upgrade/bins.mjs";
 import { PROTOCOLS, SQS_PORT } from "./upgrade/protocols.mjs";
 
 const SQS_HOST = "sqs.holdfast.test";
@@ -195,7 +196,8 @@ const localCluster = (verb, node) => [join(root, "deploy/local-cluster"), verb, 
 const isReady = async (node) => (await query(node, "cluster", "status")).ready;
 const install = (node, { server, ctl: tool }) => run("env", `NODE=${node.dir}`, installer, server, tool);
 
-/** Installs a build on the given nodes with deploy/rolling, and checks that they run its version. */
+/** Installs a build on the given nodes with deploy/rolling, checks that they run its version, and returns the
+ * script's output. */
 async function roll(to, which = nodes) {
   const result = await run(
     join(root, "deploy/rolling"),
@@ -213,6 +215,7 @@ async function roll(to, which = nodes) {
   const { version } = JSON.parse((await run(to.ctl, "--json", "--version")).out);
   for (const node of which) assert.equal((await query(node, "cluster", "status")).version, version);
   console.log(`  ${result.out.trim().split("\n").at(-1)}`);
+  return result.out;
 }
 
 const formatVersions = () =>
@@ -235,6 +238,8 @@ let [passed, failed] = [0, 0];
 let loads = [];
 // Only the test build has the additions of next.edits.
 const additions = newBuild.dir.endsWith("/tests/drills/next") ? new Additions(cluster, apiOf, ctl) : undefined;
+const TRASH_SINCE = 2;
+let bins; // It stays undefined if the old build has no trash.
 let first; // The format version of the old build.
 let raised; // The format version of the new build.
 const REFUSAL =
@@ -325,6 +330,8 @@ async function upgradeAndRollBack() {
   const [one, two, three] = nodes;
   first = (await formatVersions()).current;
   await additions?.prepare(one);
+  if (first >= TRASH_SINCE) bins = new Bins(ctl);
+  await bins?.fill(one);
   await step("upgrade two nodes", () => roll(newBuild, [one, two]));
   await runMixed("new", "old", { operates: true });
   if (additions)
@@ -348,7 +355,11 @@ async function upgradeAndRollBack() {
   await step("roll back two nodes", () => roll(oldBuild, [one, two]));
   await runMixed("old", "new", { operates: !IS_SHORT });
   await step("roll back the last node", () => roll(oldBuild, [three]));
-  await step("upgrade again", () => roll(newBuild));
+  await step("upgrade again", async () => {
+    const printed = await roll(newBuild);
+    if (raised > first) assert.match(printed, new RegExp(`run: holdfastctl cluster format-version ${raised}$`, "m"));
+  });
+  if (bins) await step("the old build's bins are restored before the raise", () => bins.restore(two, "before"));
 }
 
 /** Starts the old build on a node, checks that it exits and says why, and returns to the new build. */
@@ -400,6 +411,11 @@ async function raiseFormatVersion() {
     await step("the additions survive a snapshot and a restore", async () => {
       await leadBy(nodes[2]);
       await additions.expectKept(nodes[2], join(cluster.dir, "before.backup"), join(cluster.dir, "after.backup"));
+    });
+  if (bins)
+    await step("the old build's bins are restored after the raise", async () => {
+      await leadBy(nodes[2]);
+      await bins.restore(nodes[0], "after");
     });
   await step("clients use a follower in the new format", () => operateThrough(nodes[0], nodes[2]));
 }
