@@ -169,6 +169,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
         model.prefetch_max_bytes = UNLIMITED;
     } else if (line_is(l, "shortage")) {
         model.has_shortage = strcmp(l->words[1], "none") != 0;
+        model.has_full_disk = strcmp(l->words[1], "disk") == 0;
         undo_forget(NULL);
     } else if (line_is(l, "failover") || line_is(l, "transfer") || line_is(l, "restart") ||
                line_is(l, "migrate")) {

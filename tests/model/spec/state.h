@@ -389,7 +389,7 @@ extern struct model {
     uint64_t publish_ms[SERIAL_MAX]; /* The duration of that publish, which can delay its clocks. */
 
     uint64_t receive_ms; /* The time within which a receive must get a ready message. */
-    bool has_shortage, has_small_disk, has_paging, has_exact_turns;
+    bool has_shortage, has_full_disk, has_small_disk, has_paging, has_exact_turns;
     bool has_memory_limit; /* Also true for a small disk. */
     bool is_ample;         /* The script states that its limits leave space for all due work. */
     bool may_lack_memory;  /* The script limits the memory, and does not state that. */

@@ -107,6 +107,7 @@ see_entry(const struct observation *o)
             "message %u of %s is in the trash with the wrong cause %d", o->serial, o->queue,
             o->cause);
     t->copy.first_id = o->first_id;
+    t->causes = BIT_OF(o->cause);
     t->bin = o->bin;
     t->since_ms = model.now_ms;
     push(&kept, t);
@@ -142,6 +143,31 @@ is_deleted_by_line(const struct trashed *t)
                                                : commands_erase(&t->copy);
 }
 
+static bool
+may_be_restoring(const struct object *source)
+{
+    EACH_OBJECT (q)
+        if (q->tasks[DO_RESTORE].other != NULL &&
+            (q->tasks[DO_RESTORE].other == source || q->tasks[DO_RESTORE].other == source->owner))
+            return true;
+    return false;
+}
+
+/* A restore has passed the bin of a job that it has left behind, so a bound can take that job. */
+static void
+check_eviction(const struct trashed *t)
+{
+    REQUIRE(t->promised == 0 || t->copy.content.job != 0, "Excused",
+            "a bound has taken message %u of %s from a running restore", t->copy.content.m->serial,
+            t->copy.queue->name);
+    if (!model.has_full_disk || (t->causes & RULE_CAUSES) || model.now_ms >= t->since_ms + KEEP_MS)
+        return;
+    for (const struct trashed *drop = kept; drop != NULL; drop = drop->next)
+        REQUIRE(!(drop->causes & RULE_CAUSES) || may_be_restoring(drop->copy.queue), "Excused",
+                "a full disk has taken message %u of %s before the dropped message %u",
+                t->copy.content.m->serial, t->copy.queue->name, drop->copy.content.m->serial);
+}
+
 static void
 check_loss(const struct trashed *t)
 {
@@ -149,6 +175,8 @@ check_loss(const struct trashed *t)
                 model.has_memory_limit || line_is(model.line, "shortage"),
             "Excused", "message %u of %s has left the trash without a reason",
             t->copy.content.m->serial, t->copy.queue->name);
+    if (!is_deleted_by_line(t))
+        check_eviction(t);
 }
 
 /* The restore of a dedicated queue also fills its NAME.dlq. */
