@@ -7,8 +7,11 @@
  *                     version 3 on, a dead letter stays one.
  *   restore-complete  A finished restore has emptied the bins of its source's deletions, except
  *                     for jobs that it reports as remaining, because their ids can be in use.
- *   restore-ends      No restore is running at the end. */
+ *   restore-ends      No restore is running at the end.
+ *   eviction-scope    No bound takes messages from a bin that a running restore needs.
+ *   eviction-report   At the end, no eviction has waited for its audit event for more than a minute. */
 #include "base/minmax.h"
+#include "broker/core/internal.h"
 #include "queue/backlog/backlog_internal.h"
 #include "queue/task.h"
 #include "queue/trash/definition.h"
@@ -19,6 +22,7 @@
 #include "tests/sim/segments.h"
 
 #include <inttypes.h>
+#include <string.h>
 
 /* --- Adoptions --- */
 
@@ -111,12 +115,18 @@ bins_finish(struct sim *s, const struct state *state)
     const struct queue_task *task = newest_restore(state);
     if (task != NULL && task->state == TASK_RUNNING)
         sim_violation(s, "restore-ends: a restore is still running at the end");
+    const struct trash_status *status = &state->trash.status;
+    if (status->unreported > 0 &&
+        state->timestamp_ms > status->reported_ms + EVICTION_REPORT_EVERY_MS + 1000)
+        sim_violation(s, "eviction-report: no audit event has counted %" PRIu64 " evicted messages",
+                      status->unreported);
 }
 
 /* --- Mutants. mutant_wrap.c explains the wrapping --- */
 
 WRAPPED(trash_bin_for_segment);
 WRAPPED(backlog_undo);
+WRAPPED(eviction_note);
 
 /* Under BROKEN_ADOPTED_FILE, each follower deletes the file as it does after a final removal. */
 struct queue *
@@ -140,4 +150,16 @@ __wrap_backlog_undo(struct state *s, const struct undo_record *undo)
     bool is_adoption = undo->backlog.old == NULL && undo->backlog.now->origin != 0;
     if (!is_adoption || !mutant_breaks(BROKEN_ADOPTION_UNDO))
         __real_backlog_undo(s, undo);
+}
+
+void
+__wrap_eviction_note(struct broker *b, const struct queue *bin, uint64_t count, const char *bound)
+{
+    const struct queue_task *task = newest_restore(b->state);
+    if (task != NULL && task->state == TASK_RUNNING && bin->number >= task->restore.bin &&
+        task_restore_bin(b->state, &task->restore, bin->number) == bin &&
+        strcmp(bound, "lost-file") != 0)
+        sim_violation(checker_world(), "eviction-scope: a bound takes %s from its restore",
+                      bin->name);
+    __real_eviction_note(b, bin, count, bound);
 }
