@@ -59,14 +59,20 @@ is_finishing(const struct holdfast_consumer *c)
     return stop_by_ms(c) != CLIENT_NEVER || c->has_idled_out || messages_left(c) == 0;
 }
 
+/* Returns true unless d was cancelled. A withdrawn job stays active until its verdict. */
+static bool
+is_active(const struct client_delivery *d)
+{
+    return d->cancellation == HOLDFAST_NOT_CANCELLED || d->unacked != NULL;
+}
+
 /* Returns true if the consumer must wait for the application before it logs out. */
 static bool
 awaits_application(const struct holdfast_consumer *c)
 {
     LIST_FOREACH (node, &c->deliveries) {
         const struct client_delivery *d = delivery_of_node(node);
-        if (d->cancellation == HOLDFAST_NOT_CANCELLED &&
-            (d->call != NULL || !c->options.requeues_kept))
+        if (is_active(d) && (d->call != NULL || !c->options.requeues_kept))
             return true;
     }
     return false;
@@ -107,7 +113,10 @@ consumer_startable(const struct holdfast_consumer *c)
 {
     /* In copy mode (broadcast without storage), messages cannot be requeued. A
      * finishing consumer therefore still handles those that have arrived. */
-    return is_finishing(c) && !is_copy(c) ? 0 : free_slots(c);
+    if (is_finishing(c) && !is_copy(c))
+        return 0;
+    /* Once the server has confirmed a hold, it sends nothing until the hold ends. */
+    return c->unacked_set.holds > 0 ? 0 : free_slots(c);
 }
 
 /* Returns the limit of in-flight messages to request from the server. The messages that
@@ -183,10 +192,36 @@ consumer_settle(struct holdfast_consumer *c,
     x->verdict = verdict;
     if (details != NULL)
         x->details = *details;
+    x->is_holding = verdict == VERDICT_RETRY && x->details.holds_queue;
+    c->unacked_set.holds += x->is_holding;
     if (is_copy(c))
         unacked_set_forget(&c->unacked_set, x);
     else
         unacked_set_move(&c->unacked_set, x, UNACKED_SETTLED);
+}
+
+void
+consumer_release_kept(struct holdfast_consumer *c, struct client_delivery *d)
+{
+    if (c->options.requeues_kept && d->call == NULL && d->cancellation != HOLDFAST_NOT_CANCELLED)
+        consumer_settle(c, d, VERDICT_REQUEUE, NULL);
+}
+
+/* Signals the handler to stop. */
+static void
+signal_handler(struct holdfast_consumer *c,
+               struct client_delivery *d,
+               enum holdfast_cancellation cause)
+{
+    if (d->cancellation != HOLDFAST_NOT_CANCELLED)
+        return;
+    d->cancellation = cause;
+    if (d->call != NULL && !d->call->is_cancelled) {
+        d->call->is_cancelled = true;
+        c->cancelled_calls++;
+        c->unused_batch_slots += c->options.batch_size - d->call->count;
+    }
+    (void)pthread_cond_broadcast(&c->connection.client->cancelled);
 }
 
 /* Signals the handler to stop. If the message is still unsettled, the consumer forgets
@@ -197,15 +232,7 @@ cancel(struct holdfast_consumer *c, struct client_delivery *d, enum holdfast_can
     struct unacked *x = detach(d);
     if (x != NULL)
         unacked_set_forget(&c->unacked_set, x);
-    if (d->cancellation != HOLDFAST_NOT_CANCELLED)
-        return;
-    d->cancellation = cause;
-    if (d->call != NULL && !d->call->is_cancelled) {
-        d->call->is_cancelled = true;
-        c->cancelled_calls++;
-        c->unused_batch_slots += c->options.batch_size - d->call->count;
-    }
-    (void)pthread_cond_broadcast(&c->connection.client->cancelled);
+    signal_handler(c, d, cause);
 }
 
 static void
@@ -228,13 +255,13 @@ requeue_all(struct holdfast_consumer *c)
     return count;
 }
 
-/* Returns the oldest delivery that is not cancelled, or NULL. All deliveries have the
+/* Returns the oldest delivery that is active, or NULL. All deliveries have the
  * same timeout, so the oldest one expires first. */
 static struct client_delivery *
 oldest_active(const struct holdfast_consumer *c)
 {
     LIST_FOREACH (node, &c->deliveries)
-        if (delivery_of_node(node)->cancellation == HOLDFAST_NOT_CANCELLED)
+        if (is_active(delivery_of_node(node)))
             return delivery_of_node(node);
     return NULL;
 }
@@ -249,7 +276,7 @@ expire_handlers(struct holdfast_consumer *c, uint64_t now_ms)
      * because the list can change while connection_log() releases the lock. */
     while ((d = oldest_active(c)) != NULL && now_ms >= d->deadline_ms) {
         struct nack_details details = {.has_delay = false};
-        bool is_unsettled = d->unacked != NULL;
+        bool is_unsettled = d->unacked != NULL && d->cancellation == HOLDFAST_NOT_CANCELLED;
         (void)snprintf(details.reason, sizeof details.reason,
                        "Timeout: the handler did not finish within %g s",
                        (double)c->options.timeout_ms / 1000);
@@ -282,6 +309,7 @@ put_login_cb(struct connection *l, struct json_writer *w)
     c->capacity = wanted_capacity(c);
     json_put_u64(w, "capacity", c->capacity);
     json_put_bool(w, "unconfirmedacks", true);
+    json_put_bool(w, "settleswithdrawn", true);
     if (c->session[0] != '\0') {
         json_put_string(w, "sessionid", c->session);
         json_put_bool(w, "replay", true);
@@ -512,12 +540,6 @@ send_acks(struct holdfast_consumer *c, struct unacked *x)
     bytes_fini(&batch);
 }
 
-static bool
-asks_for_hold(const struct unacked *x)
-{
-    return x->verdict == VERDICT_RETRY && x->details.holds_queue;
-}
-
 static void
 send_nack(struct holdfast_consumer *c, struct unacked *x)
 {
@@ -535,7 +557,7 @@ send_nack(struct holdfast_consumer *c, struct unacked *x)
         json_put_bool(&w, "requeue", true);
     else if (x->verdict == VERDICT_UNSEEN)
         json_put_bool(&w, "unseen", true);
-    if (asks_for_hold(x))
+    if (x->is_holding)
         json_put_bool(&w, "hold", true);
     if (x->details.reason[0] != '\0')
         json_put_string(&w, "reason", x->details.reason);
@@ -681,7 +703,9 @@ handle_reply(struct holdfast_consumer *c, const struct fields *reply)
         c->capacity_requests--;
         c->is_catching_up = false;
     } else {
-        if (code == 0 && asks_for_hold(oldest) && fields_find(reply, "held", JSON_TRUE) == NULL)
+        if (oldest->is_holding)
+            return_excess(c); /* These messages were sent before the hold began. */
+        if (code == 0 && oldest->is_holding && fields_find(reply, "held", JSON_TRUE) == NULL)
             connection_log(&c->connection, HOLDFAST_ERROR,
                            "message %s was snoozed, but its queue was not held: upgrade all nodes, "
                            "and raise the format version",
@@ -747,6 +771,35 @@ handle_copy(struct holdfast_consumer *c, const struct fields *frame)
     return c->unacked_set.count[UNACKED_WAITING] <= 2 * LIMIT_CAPACITY;
 }
 
+/* Handles the notice that a job was replaced or cancelled, which the server can repeat. The job
+ * counts as running until its verdict, so it is released at once unless a handler has it. */
+static void
+handle_withdrawal(struct holdfast_consumer *c, const char *id)
+{
+    struct unacked *x = unacked_set_find(&c->unacked_set, id);
+    if (x == NULL) {
+        unacked_set_add_unseen(&c->unacked_set, id);
+        return;
+    }
+    bool is_new =
+        x->state == UNACKED_HANDLING && x->delivery->cancellation == HOLDFAST_NOT_CANCELLED;
+    unacked_forget_again(x);
+    if (x->state == UNACKED_WAITING) {
+        x->verdict = VERDICT_UNSEEN;
+        unacked_set_move(&c->unacked_set, x, UNACKED_SETTLED);
+    } else if (is_new) {
+        signal_handler(c, x->delivery, HOLDFAST_CANCEL_REVOKED);
+        consumer_release_kept(c, x->delivery);
+    }
+    bool is_resend = x->awaits_resend;
+    x->awaits_resend = false;
+    if (is_resend && c->resends_left > 0 && --c->resends_left == 0)
+        revoke_not_resent(c);
+    if (is_new)
+        connection_log(&c->connection, HOLDFAST_WARNING,
+                       "message %s was cancelled: its job was replaced or cancelled", id);
+}
+
 /* Handles a revocation, with which the server takes back an in-flight message, and
  * ignores any other frame. If an ack or nack for the message is already queued, it is
  * still sent, and the resulting error is ignored. */
@@ -760,7 +813,9 @@ handle_revocation(struct holdfast_consumer *c, const struct fields *frame)
     if ((!is_timeout && !is_removed) || !fields_copy(frame, "id", id, sizeof id))
         return;
     struct unacked *x = unacked_set_find(&c->unacked_set, id);
-    if (x != NULL && x->state == UNACKED_WAITING) {
+    if (fields_find(frame, "withdrawn", JSON_TRUE) != NULL) {
+        handle_withdrawal(c, id);
+    } else if (x != NULL && x->state == UNACKED_WAITING) {
         unacked_set_forget(&c->unacked_set, x);
     } else if (x != NULL && x->state == UNACKED_HANDLING) {
         cancel(c, x->delivery, HOLDFAST_CANCEL_REVOKED);

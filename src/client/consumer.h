@@ -68,4 +68,8 @@ void consumer_settle(struct holdfast_consumer *c,
                      enum unacked_verdict verdict,
                      const struct nack_details *details);
 
+/* Settles d if it is a withdrawn job that a handler has kept, and the option requeues_kept says that
+ * the consumer does not wait for such messages. */
+void consumer_release_kept(struct holdfast_consumer *c, struct client_delivery *d);
+
 #endif

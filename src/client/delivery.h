@@ -35,7 +35,8 @@ struct client_delivery {
     /* The lock protects these fields. */
     struct list_node node;              /* In consumer->deliveries or in client->orphans. */
     struct holdfast_consumer *consumer; /* NULL after the consumer has ended. */
-    /* NULL after the message was settled or cancelled. */
+    /* NULL after the message was settled or cancelled. A withdrawn job is cancelled but keeps it,
+     * because the server counts the job as running until its verdict. */
     struct unacked *unacked;
     struct handler_call *call; /* NULL after the handler has returned. */
     uint64_t deadline_ms;      /* The end of the handler timeout, or CLIENT_NEVER. */

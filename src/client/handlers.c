@@ -33,8 +33,8 @@ settle(struct client_delivery *d, enum holdfast_verdict verdict)
     /* Treat an unknown verdict, such as the conventional -1, as a retry. */
     bool is_retry = verdict != HOLDFAST_ACK && verdict != HOLDFAST_REJECT;
     d->verdict = is_retry ? HOLDFAST_RETRY : verdict;
-    d->is_verdict_late = d->unacked == NULL;
-    if (d->is_verdict_late)
+    d->is_verdict_late = d->unacked == NULL || d->cancellation != HOLDFAST_NOT_CANCELLED;
+    if (d->unacked == NULL)
         return;
     consumer_settle(d->consumer, d,
                     is_retry                  ? VERDICT_RETRY
@@ -300,6 +300,7 @@ end_call(struct handler_thread *t, enum holdfast_verdict verdict)
     for (size_t i = 0; i < t->call.count; i++) {
         struct client_delivery *d = t->deliveries[i];
         d->call = NULL;
+        consumer_release_kept(c, d);
         if (d->verdict == HOLDFAST_KEEP)
             continue;
         release(d);

@@ -608,7 +608,8 @@ struct holdfast_consume_options {
     /* Finish if the consumer has been idle for this long. Default: never. */
     uint32_t idle_timeout_ms;
     /* If true, a finishing consumer requeues the unsettled messages for which a handler
-     * returned HOLDFAST_KEEP. If false, it waits until they are settled. */
+     * returned HOLDFAST_KEEP. If false, it waits until they are settled, and so does the successor
+     * of such a job that was replaced or cancelled. */
     bool requeues_kept;
     uint64_t reserved[16];
 };

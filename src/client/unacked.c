@@ -56,13 +56,19 @@ enter(struct unacked_set *h, struct unacked *x, enum unacked_state state)
     h->count[state]++;
 }
 
+void
+unacked_forget_again(struct unacked *x)
+{
+    unacked_free(x->again);
+    x->again = NULL;
+}
+
 static void
 leave(struct unacked_set *h, struct unacked *x)
 {
     list_remove(&x->in_state);
     h->count[x->state]--;
-    unacked_free(x->again);
-    x->again = NULL;
+    unacked_forget_again(x);
 }
 
 static void
@@ -114,6 +120,7 @@ void
 unacked_set_forget(struct unacked_set *h, struct unacked *x)
 {
     leave(h, x);
+    h->holds -= x->is_holding;
     if (tree_is_linked(&x->by_id))
         tree_remove(&h->by_id, &x->by_id);
     unacked_free(x);
@@ -168,6 +175,15 @@ unacked_set_add(struct unacked_set *h,
         known->awaits_resend = false;
         unacked_free(x);
     }
+}
+
+void
+unacked_set_add_unseen(struct unacked_set *h, const char *id)
+{
+    struct unacked *x = mem_calloc(1, sizeof *x);
+    (void)snprintf(x->id, sizeof x->id, "%s", id);
+    x->verdict = VERDICT_UNSEEN;
+    enter(h, x, UNACKED_SETTLED);
 }
 
 void

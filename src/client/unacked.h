@@ -68,6 +68,7 @@ struct unacked {
     struct client_delivery *delivery; /* Set only in state HANDLING. */
     enum unacked_verdict verdict;
     struct nack_details details;
+    bool is_holding; /* True if the verdict is a snooze that holds the queue. */
     /* In UNACKED_SENT: true if this message is the last one that its request settles.
      * One request can settle several messages. */
     bool ends_request;
@@ -81,6 +82,7 @@ struct unacked {
 struct unacked_set {
     struct list in[UNACKED_STATES]; /* One list per state, in order of entry. */
     size_t count[UNACKED_STATES];
+    size_t holds; /* The number of messages with is_holding. */
     struct tree by_id;
 };
 
@@ -97,6 +99,8 @@ void unacked_set_add(struct unacked_set *h,
                      uint64_t deliveries,
                      struct slice encoded,
                      uint64_t now_ms);
+/* Queues the verdict VERDICT_UNSEEN for a message that is not in the set. */
+void unacked_set_add_unseen(struct unacked_set *h, const char *id);
 /* Returns the message with this id, or NULL. */
 struct unacked *unacked_set_find(const struct unacked_set *h, const char *id);
 /* Returns the newest message whose delivery state is `state`. There must be one. */
@@ -106,6 +110,9 @@ struct unacked *unacked_set_first(const struct unacked_set *h, enum unacked_stat
 
 /* Moves a message to the end of the list for a state. */
 void unacked_set_move(struct unacked_set *h, struct unacked *x, enum unacked_state state);
+
+/* Discards a further delivery of x that has arrived in the state UNACKED_SENT. */
+void unacked_forget_again(struct unacked *x);
 
 /* Removes and frees a message. */
 void unacked_set_forget(struct unacked_set *h, struct unacked *x);

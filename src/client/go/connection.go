@@ -38,7 +38,7 @@ type frame struct {
 	}
 	Result          json.RawMessage
 	Batch, TimedOut bool
-	Held            bool
+	Held, Withdrawn bool
 	Resent          *int      // nil unless a login has resumed a session on a server that reports the number
 	outcomes        []outcome // set in the reply to a batch, unless the batch failed as a whole
 

@@ -138,6 +138,9 @@ func (c *consumer) onDelivery(d *delivery) {
 
 // dispatch starts the calls that are due, and returns the messages that may not wait.
 func (c *consumer) dispatch() {
+	if c.session.isHolding() {
+		c.returnWaiting()
+	}
 	for !c.isStopping && len(c.calls) < c.options.Concurrency && (c.isBatchDue || len(c.waiting) >= c.options.MaxSize) {
 		c.startCall()
 	}
@@ -182,15 +185,40 @@ func (c *consumer) unusedRoom() (room int) {
 // unsettled message, so that the rest of a batch can still succeed.
 func (c *consumer) onRevocation(d *delivery, err *Error) {
 	if d.call == nil {
-		c.waiting = slices.DeleteFunc(c.waiting, func(other *delivery) bool { return other == d })
-		c.takeWaiting(0) // This stops the batch timer if no message is left.
+		c.removeWaiting(d)
 		return
 	}
-	if d.call.unsettled == 1 {
+	c.cancelIfLast(d, err)
+	c.detach(d)
+}
+
+// onWithdrawal works like onRevocation, but leaves the message of a handler unsettled.
+func (c *consumer) onWithdrawal(d *delivery, err *Error) {
+	if d.call == nil {
+		c.removeWaiting(d)
+		c.session.settle(d, unseen)
+		return
+	}
+	// A cancelled context no longer reports its deadline.
+	if deadline, ok := d.call.ctx.Deadline(); ok {
+		c.session.after(time.Until(deadline), func() { c.settle(d, requeue) })
+	}
+	c.cancelIfLast(d, err)
+	c.session.update()
+}
+
+func (c *consumer) removeWaiting(d *delivery) {
+	c.waiting = slices.DeleteFunc(c.waiting, func(other *delivery) bool { return other == d })
+	c.takeWaiting(0) // This stops the batch timer if no message is left.
+}
+
+// cancelIfLast cancels the handler of d unless its result still matters for another message.
+func (c *consumer) cancelIfLast(d *delivery, err *Error) {
+	matters := func(other *delivery) bool { return other != d && other.call != nil && !other.isWithdrawn }
+	if !slices.ContainsFunc(d.call.deliveries, matters) {
 		d.call.cancel(err)
 		c.dispatchSoon()
 	}
-	c.detach(d)
 }
 
 func (c *consumer) takeWaiting(count int) (deliveries []*delivery) {
@@ -353,14 +381,17 @@ func (c *consumer) settleAll(call *call, how settlement) {
 	}
 }
 
-// settle returns false, and does nothing, if the delivery has already been settled or revoked.
+// settle returns false if the delivery has already been settled, revoked or withdrawn.
 func (c *consumer) settle(d *delivery, how settlement) bool {
 	if d.call == nil {
 		return false
 	}
 	c.session.settle(d, how)
+	if how.Hold {
+		c.returnWaiting()
+	}
 	c.detach(d)
-	return true
+	return !d.isWithdrawn
 }
 
 func (c *consumer) detach(d *delivery) {

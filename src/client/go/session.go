@@ -28,6 +28,8 @@ type delivery struct {
 
 	outputs   []json.RawMessage // the messages that are published with the ack
 	isDecided bool              // the application has chosen a settlement, even if it came too late
+	// The job was replaced or cancelled, and counts as running until the delivery is settled.
+	isWithdrawn bool
 }
 
 // isNewAttempt reports whether f is a redelivery that the nack of d has caused. Otherwise the server has only resent d
@@ -43,6 +45,8 @@ type sessionOwner interface {
 	onDelivery(*delivery)
 	// onRevocation is called for an unsettled delivery, which must not be settled afterwards.
 	onRevocation(*delivery, *Error)
+	// onWithdrawal is called for an unsettled delivery whose job was withdrawn. It must still be settled.
+	onWithdrawal(*delivery, *Error)
 }
 
 // A session is the protocol side of a consumer. It tracks the in-flight messages, sends their settlements (acks and
@@ -65,6 +69,7 @@ type session struct {
 	inFlight    map[string]*delivery
 	unsent      []*delivery // the deliveries whose settlements the next flush sends
 	acks        []*delivery // during a flush, the consecutive acks that will share a batch
+	holds       []*delivery // the deliveries whose snoozes hold the queue and may be unconfirmed
 	lastOrder   uint64      // the value of delivery.order for the latest settlement
 	offered     int         // the capacity that was last sent to the server
 	resendsLeft int         // the number of deliveries after which the server has resent all in-flight messages
@@ -103,7 +108,16 @@ func (s *session) settle(d *delivery, how settlement) {
 	s.lastOrder++
 	d.settlement, d.order = &how, s.lastOrder
 	s.unsent = append(s.unsent, d)
+	if how.Hold {
+		s.holds = append(s.holds, d)
+	}
 	s.update()
+}
+
+// isHolding reports whether the server has yet to confirm a hold. After that, it sends nothing until the hold ends.
+func (s *session) isHolding() bool {
+	s.holds = slices.DeleteFunc(s.holds, func(d *delivery) bool { return s.inFlight[d.frame.ID] != d })
+	return len(s.holds) > 0
 }
 
 // update sends the settlements and the owner's capacity soon. The delay combines changes, so a capacity that falls and
@@ -139,7 +153,7 @@ func (s *session) close() {
 func (s *session) login() fields {
 	s.awaitsReply = true
 	s.offered = s.owner.capacity()
-	login := fields{"role": "subscriber", "capacity": s.offered, "unconfirmedacks": true}
+	login := fields{"role": "subscriber", "capacity": s.offered, "unconfirmedacks": true, "settleswithdrawn": true}
 	if s.id != "" {
 		login["sessionid"], login["replay"] = s.id, true
 	}
@@ -152,10 +166,13 @@ func (s *session) loggedIn(conn *connection, reply *frame) {
 	s.conn, s.id, s.hasReceived, s.refusedAt = conn, reply.SessionID, isResumed, time.Time{}
 	s.repliesBeforeLogout = 0
 	conn.onPush = func(f *frame) {
-		if f.isDelivery {
+		switch {
+		case f.isDelivery:
 			s.onDelivery(f)
 			s.countResent(f)
-		} else {
+		case f.Withdrawn:
+			s.onWithdrawal(f)
+		default:
 			s.onRevocation(f)
 		}
 	}
@@ -201,6 +218,25 @@ func (s *session) onDelivery(f *frame) {
 	s.owner.onDelivery(d)
 }
 
+// onWithdrawal passes a withdrawn job to the owner, or releases it if it never arrived. The server repeats this notice.
+func (s *session) onWithdrawal(f *frame) {
+	d := s.inFlight[f.ID]
+	if d == nil {
+		if s.conn != nil {
+			s.conn.request(encode(fields{"id": f.ID, "ack": 0, "unseen": true}), func(*frame) {})
+		}
+		return
+	}
+	d.duplicate = nil
+	if d.settlement == nil && !d.isWithdrawn {
+		d.isWithdrawn = true
+		s.owner.onWithdrawal(d, s.reportRevocation(d, "its job was replaced or cancelled"))
+	}
+	if s.notResent[f.ID] != nil {
+		s.countResent(f)
+	}
+}
+
 func (s *session) onRevocation(f *frame) {
 	d := s.inFlight[f.ID]
 	if d == nil {
@@ -214,8 +250,12 @@ func (s *session) onRevocation(f *frame) {
 }
 
 func (s *session) revokeBecause(d *delivery, cause string) {
+	s.revoke(d, s.reportRevocation(d, cause))
+}
+
+func (s *session) reportRevocation(d *delivery, cause string) *Error {
 	s.config.log().Warn("holdfast: the server revoked a message", "queue", s.queue, "id", d.frame.ID, "cause", cause)
-	s.revoke(d, errorf(CodeRevoked, "the server revoked the message, because %s", cause))
+	return errorf(CodeRevoked, "the server revoked the message, because %s", cause)
 }
 
 func (s *session) countResent(f *frame) {

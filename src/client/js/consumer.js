@@ -97,6 +97,7 @@ class Consumer {
       onLogin,
       onDelivery: (delivery) => this.#onDelivery(delivery),
       onRevocation: (delivery, error) => this.#onRevocation(delivery, error),
+      onWithdrawal: (delivery, error) => this.#onWithdrawal(delivery, error),
     });
     /** Resolves with the error that ended the consumer, or with null after a normal stop. */
     this.ended = this.#session.done.then((error) => {
@@ -144,7 +145,7 @@ class Consumer {
   /** Starts the calls that are due, and returns the messages that may not wait. */
   #dispatch() {
     const { concurrency, maxSize, maxWaitSecs } = this.#options;
-    if (this.isStopping || this.#isOverrun) return this.#returnWaiting();
+    if (this.isStopping || this.#isOverrun || this.#session.isHolding()) return this.#returnWaiting();
     while (this.#calls.size < concurrency && this.#waiting.length >= (this.#isBatchDue ? 1 : maxSize))
       this.#startCall();
     if (this.#waiting.length === 0) return;
@@ -233,7 +234,8 @@ class Consumer {
     if (error instanceof Retry) return this.#settleAll(call, Settlement.retry(error.message, error.afterSecs));
     if (error instanceof Reject) return this.#settleAll(call, Settlement.reject(error.message));
     const { aborted, reason } = call.controller.signal;
-    if (aborted && (error === reason || error?.name === "AbortError")) return; // The cancellation has been logged.
+    // The cancellation has been logged. Only a withdrawn job can still be unsettled.
+    if (aborted && (error === reason || error?.name === "AbortError")) return this.#settleAll(call, Settlement.REQUEUE);
     this.#config.log("error", `queue "${this.#queue}": the handler failed on ${call.label}: ${inspect(error)}`);
     this.#settleAll(call, Settlement.retry(describe(error)));
   }
@@ -252,13 +254,27 @@ class Consumer {
    */
   #onRevocation(delivery, error) {
     const call = this.#callOf.get(delivery);
-    if (!call) {
-      this.#waiting = this.#waiting.filter((other) => other !== delivery);
-      if (this.#waiting.length === 0) this.#takeWaiting(); // This stops the batch timer.
-      return;
-    }
+    if (!call) return this.#removeWaiting(delivery);
     this.#detach(call, delivery);
-    if (call.unsettled.size === 0) call.controller.abort(error);
+    this.#cancelIfUseless(call, error);
+  }
+
+  /** Works like #onRevocation(), but leaves the message of a handler unsettled. */
+  #onWithdrawal(delivery, error) {
+    const call = this.#callOf.get(delivery);
+    if (call) return this.#cancelIfUseless(call, error);
+    this.#removeWaiting(delivery);
+    this.#session.settle(delivery, Settlement.UNSEEN);
+  }
+
+  #removeWaiting(delivery) {
+    this.#waiting = this.#waiting.filter((other) => other !== delivery);
+    if (this.#waiting.length === 0) this.#takeWaiting(); // This stops the batch timer.
+  }
+
+  #cancelIfUseless(call, error) {
+    if (call.unsettled.values().every(({ isWithdrawn }) => isWithdrawn)) call.controller.abort(error);
+    this.#session.update();
     this.#dispatchSoon();
   }
 
@@ -278,13 +294,14 @@ class Consumer {
     for (const delivery of call.unsettled) this.#settle(delivery, settlement);
   }
 
-  /** Returns false, and does nothing, if the delivery has already been settled or revoked. */
+  /** Returns false if the delivery has already been settled, revoked or withdrawn. */
   #settle(delivery, settlement) {
     const call = this.#callOf.get(delivery);
     if (!call) return false;
     this.#session.settle(delivery, settlement);
+    if (settlement.hold) this.#returnWaiting();
     this.#detach(call, delivery);
-    return true;
+    return !delivery.isWithdrawn;
   }
 
   #detach(call, delivery) {

@@ -31,13 +31,15 @@ class Session {
   #reconnector;
   #connection; // This is set from the login until the logout or the disconnection.
   #saved; // The session that the next login resumes: { id, hasReceived, refusedAt }.
-  // Maps message ids to deliveries: { frame, deliveries, settlement, duplicate, outputs, isDecided }. `outputs` has the
-  // JSON texts of the messages that are published with the ack. `isDecided` is true when the application has chosen a
-  // settlement, even if it came too late.
+  // Maps message ids to deliveries: { frame, deliveries, settlement, duplicate, outputs, isDecided, isWithdrawn }.
+  // `outputs` has the JSON texts of the messages that are published with the ack. `isDecided` is true when the
+  // application has chosen a settlement, even if it came too late. `isWithdrawn` is true for a replaced or cancelled
+  // job, which counts as running until it is settled.
   #inFlight = new Map();
   #unsent = []; // The deliveries whose settlements the next flush sends.
   #acks = []; // During a flush, the consecutive acks that will share a batch.
   #capacity; // The capacity that was last sent to the server.
+  #holds = []; // The deliveries whose snoozes hold the queue and may be unconfirmed.
   // The number of replies that the logout must wait for, because they can require another request.
   #repliesBeforeLogout = 0;
   // True while the server resends the in-flight messages after a resume. Settlements wait, because the resent messages
@@ -52,8 +54,8 @@ class Session {
   #isLoggingOut = false; // Only the reply to the logout confirms that the acks have reached the disks.
 
   /**
-   * `owner` has the callbacks capacity(), onLogin(), onDelivery(delivery) and onRevocation(delivery, error). A revoked
-   * delivery must not be settled.
+   * `owner` has the callbacks capacity(), onLogin(), onDelivery(delivery), onRevocation(delivery, error) and
+   * onWithdrawal(delivery, error). A revoked delivery must not be settled, but a withdrawn one must.
    */
   constructor(config, queue, owner) {
     this.#config = config;
@@ -67,7 +69,15 @@ class Session {
   settle(delivery, settlement) {
     delivery.settlement = settlement;
     this.#unsent.push(delivery);
+    if (settlement.hold) this.#holds.push(delivery);
     this.update();
+  }
+
+  /** Returns true until the server has confirmed each hold. It then sends nothing until the hold ends. */
+  isHolding() {
+    if (this.#holds.length === 0) return false;
+    this.#holds = this.#holds.filter((delivery) => this.#inFlight.get(delivery.frame.id) === delivery);
+    return this.#holds.length > 0;
   }
 
   /**
@@ -101,7 +111,7 @@ class Session {
     this.#awaitsReply = true;
     this.#capacity = this.#owner.capacity();
     const resume = this.#saved && { sessionid: this.#saved.id, replay: true };
-    return { role: "subscriber", capacity: this.#capacity, unconfirmedacks: true, ...resume };
+    return { role: "subscriber", capacity: this.#capacity, unconfirmedacks: true, settleswithdrawn: true, ...resume };
   }
 
   loggedIn(connection, { sessionid, settings, resent }) {
@@ -139,8 +149,12 @@ class Session {
 
   #onPushed(frame) {
     this.#onDelivery(frame);
+    this.#countResent(frame.id);
+  }
+
+  #countResent(id) {
     if (this.#resendsLeft === 0) return;
-    this.#notResent.delete(frame.id);
+    this.#notResent.delete(id);
     if (--this.#resendsLeft === 0) this.#revokeNotResent();
   }
 
@@ -162,12 +176,25 @@ class Session {
       known.deliveries = frame.deliveries;
       return;
     }
-    const delivery = { frame, deliveries: frame.deliveries, outputs: [], isDecided: false };
+    const delivery = { frame, deliveries: frame.deliveries, outputs: [], isDecided: false, isWithdrawn: false };
     this.#inFlight.set(frame.id, delivery);
     this.#owner.onDelivery(delivery);
   }
 
-  #onRevocation({ id, timedout }) {
+  /** Passes a withdrawn job to the owner, or releases it if it never arrived. The server repeats this notice. */
+  #onWithdrawal(id) {
+    const delivery = this.#inFlight.get(id);
+    if (!delivery) return this.#connection?.request(JSON.stringify({ id, ...Settlement.UNSEEN }), () => {});
+    delivery.duplicate = undefined;
+    if (!delivery.settlement && !delivery.isWithdrawn) {
+      delivery.isWithdrawn = true;
+      this.#owner.onWithdrawal(delivery, this.#reportRevocation(delivery, "its job was replaced or cancelled"));
+    }
+    if (this.#notResent.has(id)) this.#countResent(id);
+  }
+
+  #onRevocation({ id, timedout, withdrawn }) {
+    if (withdrawn) return this.#onWithdrawal(id);
     const delivery = this.#inFlight.get(id);
     if (!delivery) return;
     const cause = timedout ? "the queue's ack-timeout-secs has passed" : "it was deleted or dead-lettered";
@@ -175,9 +202,13 @@ class Session {
   }
 
   #revokeBecause(delivery, cause) {
+    this.#revoke(delivery, this.#reportRevocation(delivery, cause));
+  }
+
+  #reportRevocation(delivery, cause) {
     const error = new HoldfastError(Code.REVOKED, `the server revoked message ${delivery.frame.id}, because ${cause}`);
     this.#config.log("warn", `queue "${this.#queue}": ${error.reason}`);
-    this.#revoke(delivery, error);
+    return error;
   }
 
   #onCaughtUp() {

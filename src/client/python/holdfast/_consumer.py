@@ -142,6 +142,9 @@ class Dispatcher:
         return self._open_count + free_slots * self._options.max_size + self._prefetch()
 
     def delivered(self, delivery: Delivery) -> None:
+        if self._session.is_holding():
+            self._session.settle(delivery, UNSEEN)
+            return
         self._waiting.append(delivery)
         delivery.on_closed = self._on_closed_while_waiting
         self._has_deliveries = True
@@ -177,6 +180,8 @@ class Dispatcher:
         if self._has_closed_waiting:
             self._has_closed_waiting = False
             self._waiting = deque(delivery for delivery in self._waiting if delivery.is_open)
+        while self._waiting and self._session.is_holding():
+            self._session.settle(self._waiting.popleft(), UNSEEN)
         self._start_calls()
         if self.is_stopping or 0 < (excess := len(self._waiting) - self._prefetch()) and excess > self._max_waiting():
             while self._waiting:
@@ -247,12 +252,14 @@ class Dispatcher:
 
     def _on_withdrawn(self, call: _Call, delivery: Delivery, reason: CancelReason) -> None:
         delivery.message._cancel(reason)
-        if not call.has_open():
+        if all(each.awaits_settlement or not each.is_open for each in call.deliveries):
             call.cancel(reason)
             self.wake()
 
     def _on_timeout(self, call: _Call) -> None:
-        if not call.is_cancelled:
+        if call.is_cancelled:
+            self._settle_all(call, REQUEUE)  # only a withdrawn job can still be open
+        else:
             call.timeout_error = TimeoutError(f"the handler did not finish within {self._options.timeout:g} s")
             self._report(call, call.timeout_error)
             self._settle_all(call, settlement_for(call.timeout_error))

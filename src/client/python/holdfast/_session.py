@@ -36,6 +36,7 @@ class Delivery:
     message: Message
     arrived_at: float
     is_open: bool = True  # the message is in flight to this session and has not been settled
+    awaits_settlement: bool = False  # its job was withdrawn, and counts as running until the delivery is settled
     on_closed: Callable[[], None] | None = None  # called when is_open becomes False
     on_withdrawn: Callable[[CancelReason], None] | None = None  # set when the message is passed to a handler
     settlement: Frame | None = None
@@ -98,6 +99,7 @@ class Session:
         self._unsent: list[Delivery] = []  # settled deliveries that wait for flush()
         self._acks: list[Delivery] = []  # the consecutive acks that will share a batch
         self._capacity = 0  # the last value that was sent
+        self._holds: list[Delivery] = []  # the deliveries whose snoozes hold the queue and may be unconfirmed
         self._pending_capacity_requests = 0
         # True while the server resends the in-flight messages after a resume. Settlements wait, because the resent
         # messages show which earlier settlements took effect.
@@ -114,7 +116,15 @@ class Session:
         delivery.close()
         delivery.settlement = settlement
         self._unsent.append(delivery)
+        if "hold" in settlement:
+            self._holds.append(delivery)
         self._owner.wake()
+
+    def is_holding(self) -> bool:
+        """Returns True until the server has confirmed each hold. It then sends nothing until the hold ends."""
+        if self._holds:
+            self._holds = list(filter(self._is_tracked, self._holds))
+        return bool(self._holds)
 
     def acknowledge(self, deliveries: list[Delivery]) -> None:
         """Settles the deliveries with an ack, and publishes their outputs in the same atomic request.
@@ -166,7 +176,8 @@ class Session:
         self._is_logging_in = True
         self._capacity = self._owner.capacity()
         resume = {"sessionid": self._session_id, "replay": True} if self._session_id else {}
-        return {"role": "subscriber", "capacity": self._capacity, "unconfirmedacks": True, **resume}
+        options = {"unconfirmedacks": True, "settleswithdrawn": True}
+        return {"role": "subscriber", "capacity": self._capacity, **options, **resume}
 
     def logged_in(self, connection: Connection, reply: Frame) -> None:
         self._connection = connection
@@ -214,11 +225,33 @@ class Session:
         if "body" in frame:
             self._on_delivery(frame)
             if self._resends_left:
-                self._resends_left -= 1
-                self._not_resent.pop(frame["id"], None)
-                self._revoke_not_resent()
+                self._count_resent(frame["id"])
+        elif frame.get("withdrawn"):
+            self._on_withdrawn_job(frame["id"])
+            if self._resends_left and frame["id"] in self._not_resent:
+                self._count_resent(frame["id"])
         elif cause := next((name for name in REVOCATION_FIELDS if frame.get(name)), None):
             self._revoke(self._deliveries.get(frame["id"]), cause)
+
+    def _count_resent(self, message_id: str) -> None:
+        self._resends_left -= 1
+        self._not_resent.pop(message_id, None)
+        self._revoke_not_resent()
+
+    def _on_withdrawn_job(self, message_id: str) -> None:
+        """Signals the job's handler, or releases the job if no handler has it. The server repeats this notice."""
+        delivery = self._deliveries.get(message_id)
+        if not delivery:
+            if self._connection:
+                self._connection.request(to_json({"id": message_id, **UNSEEN}), lambda reply: None)
+        elif not delivery.is_open:
+            delivery.redelivery = None
+        elif not delivery.on_withdrawn:
+            self.settle(delivery, UNSEEN)
+        elif not delivery.awaits_settlement:
+            logger.warning("the server revoked message %s of %r (replaced or cancelled)", message_id, self._queue)
+            delivery.awaits_settlement = True
+            delivery.on_withdrawn("revoked")
 
     def _revoke(self, delivery: Delivery | None, cause: str) -> None:
         # If the message is already settled, the reply to its settlement removes it.
