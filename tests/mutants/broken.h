@@ -169,6 +169,9 @@ enum broken {
     BROKEN_BACKLOG_SYNC, /* The paging mutants, which tests/sim/mutant/mutant.c describes. */
     BROKEN_KEEP_UNAPPLIED,
     BROKEN_KEEP_UNCOMMITTED,
+    BROKEN_KEPT_DELETED,
+    BROKEN_STANDBY_FILES,
+    BROKEN_STANDBY_SYNC,
     BROKEN_REMOVAL,
     BROKEN_REOPEN,
     BROKEN_ADOPTED_FILE,
