@@ -23,7 +23,8 @@ trash_delete_bin(struct broker *b, const struct queue *bin)
 {
     /* The messages are freed when the deletion commits. */
     work_charge(b, WORK_VISIT_STEPS * (bin->counts.messages - bin->counts.paged));
-    leader_queue_free(b, leader_queue_use(bin));
+    if (leader_queue_peek(bin) != NULL)
+        leader_queue_free(b, leader_queue_use(bin));
     /* The record is synced because it deletes files (invariant P6 in queue/backlog/backlog.h). */
     batch_apply(b, NULL, true, &(struct record){.type = RECORD_QUEUE_DELETE, .queue = bin->number});
 }
@@ -304,6 +305,7 @@ step(struct broker *b)
     if (!visit_bins(b, &empty))
         return false;
     const bool has_many = trash->bins.count - empty > TRASH_BINS_KEPT;
+    b->trash_bounds.is_at_empty_bound = empty >= TRASH_BINS_KEPT;
     delete_empty_bins(b, excess_u64(empty, TRASH_BINS_KEPT));
     bound_definitions(b);
     if (b->is_full)
@@ -381,6 +383,10 @@ trash_prepare(struct broker *b, const struct queue *q, enum trash_cause cause)
     if (!trash_accepts(q, cause))
         return;
     make_room(b);
+    /* An eviction in the deletion's own log entry saves the fsync of a step. */
+    if (b->trash_bounds.is_at_empty_bound && b->state->trash.bins.count >= TRASH_BINS_KEPT &&
+        cause != TRASH_PURGED && q->counts.durable == 0 && trash_keeps_definition_of(q))
+        delete_empty_bins(b, 1);
     const struct stored_access *key = access_find(b->state, grants_creator(b));
     struct record record = {.type = RECORD_TRASH_STATUS, .trash_status = b->state->trash.status};
     record.trash_status.orderer = key == NULL ? KEY_NONE : key->fields.number;

@@ -29,6 +29,8 @@ struct broker;
 struct trash_bounds {
     uint64_t next_ms; /* The monotonic time before which no step runs. */
     bool has_work;    /* True if the last step has ended before its work. */
+    bool
+        is_at_empty_bound; /* True if the last step has found TRASH_BINS_KEPT bins without messages. */
     /* The monotonic time from which the space of the fullest member is a bound, or 0 while the trash
      * fits into it. */
     uint64_t yield_ms;

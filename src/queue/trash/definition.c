@@ -258,7 +258,8 @@ bin_swap_definition(struct queue *bin, struct blob *definition)
 void
 bin_edit(struct state *s, struct queue *bin, const struct record_bin_edit *edit)
 {
-    if (bin->bin == NULL || !bin_has_definition(bin))
+    if (bin->bin == NULL || !bin_has_definition(bin) ||
+        (edit->restored_to != 0 && state_queue(s, edit->restored_to) == NULL))
         return; /* An operator has skipped an earlier record. */
     struct bytes kept = {.is_secret = true};
     struct slice removed = edit->removed;
