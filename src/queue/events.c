@@ -63,9 +63,20 @@ events_action_is_in(enum event_action action, enum events_list list)
 bool
 events_is_jump(const struct record_event *fields)
 {
-    return fields->action == EVENT_CLUSTER_RESTORE || fields->action == EVENT_CLUSTER_RECOVER ||
-           (fields->action == EVENT_MEMBER_REMOVE &&
-            slice_begins_with(fields->details, EVENTS_RECOVERY_DETAIL));
+    return (fields->action == EVENT_CLUSTER_RESTORE || fields->action == EVENT_CLUSTER_RECOVER ||
+            fields->action == EVENT_MEMBER_REMOVE) &&
+           slice_begins_with(fields->details, EVENTS_JUMP_DETAIL);
+}
+
+/* Returns the lowest number for an event for which events_is_jump() is true. */
+static uint64_t
+jump_target(struct slice details)
+{
+    uint64_t clock_ms = 0;
+    for (size_t i = strlen(EVENTS_JUMP_DETAIL);
+         i < details.size && details.data[i] >= '0' && details.data[i] <= '9'; i++)
+        clock_ms = min_u64(clock_ms * 10 + (uint64_t)(details.data[i] - '0'), JUMP_MAX_MS);
+    return clock_ms * 1000;
 }
 
 /* --- Comparison functions --- */
@@ -299,8 +310,7 @@ static uint64_t
 next_number(const struct state *s, const struct record_event *fields)
 {
     uint64_t next = s->events->all.count == 0 ? 1 : events_newest(s)->number + 1;
-    return events_is_jump(fields) ? max_u64(next, min_u64(fields->at_ms, JUMP_MAX_MS) * 1000)
-                                  : next;
+    return events_is_jump(fields) ? max_u64(next, jump_target(fields->details)) : next;
 }
 
 static uint64_t

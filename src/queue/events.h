@@ -19,8 +19,9 @@
 #define EVENTS_CAPACITY_BYTES (4u << 20)
 #define EVENTS_KEEP_MS        (UINT64_C(5) * 366 * 86400 * 1000)
 
-/* The first detail of a "cluster.remove" event that `cluster recover` has caused. */
-#define EVENTS_RECOVERY_DETAIL "\"recovery\":true"
+/* Begins the details of an event that makes the numbers jump. The wall clock follows, because cluster
+ * time can be ahead of it, and is then the same after each restore of one backup. */
+#define EVENTS_JUMP_DETAIL "\"clock_ms\":"
 
 struct stored_event {
     struct tree_node in_all;
@@ -43,7 +44,7 @@ const char *events_action_name(enum event_action action);
  * the notifications). */
 bool events_action_is_in(enum event_action action, enum events_list list);
 
-/* Returns true if the event records a restore or a recovery. Its number is then at least its time in
+/* Returns true if the event records a restore or a recovery. Its number is then at least the wall clock in
  * microseconds, which exceeds every number that the lost history can have used. */
 bool events_is_jump(const struct record_event *fields);
 

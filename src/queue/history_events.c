@@ -36,13 +36,17 @@ is_known(enum event_action action, uint32_t format_version)
     return format_has(format_version, event_action_since(action));
 }
 
-/* Appends an event with these details, and empties them. */
+/* Appends an event whose details are the clock and `more`, and empties `more`. */
 static void
-add_event(struct bytes *entry, struct record_event event, struct bytes *details)
+add_event(struct bytes *entry, struct record_event event, uint64_t wall_ms, struct bytes *more)
 {
-    event.details = slice_of(details->data, details->size);
+    struct bytes details = {};
+    bytes_printf(&details, EVENTS_JUMP_DETAIL "%" PRIu64 ",", wall_ms);
+    bytes_put(&details, more->data, more->size);
+    event.details = slice_of(details.data, details.size);
     entry_add(entry, &(struct record){.type = RECORD_EVENT, .event = event});
-    bytes_clear(details);
+    bytes_fini(&details);
+    bytes_clear(more);
 }
 
 void
@@ -68,24 +72,24 @@ history_put_recovery(struct bytes *entry,
     if (is_known(EVENT_CLUSTER_RECOVER, point->format_version)) {
         bytes_printf(&details, "\"node\":%" PRIu64 ",\"index\":%" PRIu64 ",\"as_of_ms\":%" PRIu64,
                      node, point->index, point->time_ms);
-        add_event(entry, event, &details);
+        add_event(entry, event, wall_ms, &details);
     }
     event.action = EVENT_MEMBER_REMOVE;
     for (size_t i = 0; i < removed_count; i++) {
-        bytes_printf(&details, EVENTS_RECOVERY_DETAIL ",\"node\":%" PRIu64, removed[i]);
-        add_event(entry, event, &details);
+        bytes_printf(&details, "\"node\":%" PRIu64, removed[i]);
+        add_event(entry, event, wall_ms, &details);
     }
     bytes_fini(&details);
 }
 
 void
-history_add_restore(struct bytes *entry, const struct state *s, uint64_t now_ms)
+history_add_restore(struct bytes *entry, const struct state *s, uint64_t now_ms, uint64_t wall_ms)
 {
     struct bytes details = {};
     if (!is_known(EVENT_CLUSTER_RESTORE, s->format_version))
         return;
     bytes_printf(&details, "\"as_of_ms\":%" PRIu64, s->timestamp_ms);
     add_event(entry, (struct record_event){.at_ms = now_ms, .action = EVENT_CLUSTER_RESTORE},
-              &details);
+              wall_ms, &details);
     bytes_fini(&details);
 }

@@ -33,6 +33,7 @@ void history_put_recovery(struct bytes *entry,
 
 /* Adds the event of a restore to the first entry after the restored state s. now_ms is the entry's
  * timestamp. */
-void history_add_restore(struct bytes *entry, const struct state *s, uint64_t now_ms);
+void
+history_add_restore(struct bytes *entry, const struct state *s, uint64_t now_ms, uint64_t wall_ms);
 
 #endif

@@ -124,7 +124,7 @@ try_epoch(struct replica *r)
     entry_add(&entry, &record);
     /* Only a restored state has had a leader, but has no history id. */
     if (record.history != 0 && r->state->epoch_leader != 0)
-        history_add_restore(&entry, r->state, time_ms);
+        history_add_restore(&entry, r->state, time_ms, r->time.wall.ms);
     struct blob *payload = blob_copy(slice_of(entry.data, entry.size));
     bytes_fini(&entry);
     r->leader_change.previous = r->state->epoch_leader;

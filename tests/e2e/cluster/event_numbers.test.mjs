@@ -65,8 +65,8 @@ test("a recovery makes the numbers jump in a released format version, which stay
   assert.deepEqual(
     events
       .filter(({ action }) => /^cluster\.(?!format_version)/.test(action))
-      .map(({ action, details }) => [action, details]),
-    [2, 3].map((node) => ["cluster.remove", { recovery: true, node }]),
+      .map(({ action, details }) => [action, details.node]),
+    [2, 3].map((node) => ["cluster.remove", node]),
   );
   assert.equal(cluster.ctl(1, "cluster", "status").format_version, 1);
 });
