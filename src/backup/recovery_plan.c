@@ -27,7 +27,8 @@ recovery_plan_describe(struct recovery_plan *plan,
                        struct bytes *out)
 {
     struct bytes lines = {};
-    plan->missing = data_files_list_missing(files, s, &lines);
+    if (s != nullptr)
+        plan->missing = data_files_list_missing(files, s, &lines);
     bytes_printf(out, lines.size == 0 ? "This %s is complete as of " : "This %s has the log up to ",
                  subject);
     calendar_put(out, plan->point.time_ms);

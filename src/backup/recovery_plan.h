@@ -13,7 +13,8 @@ struct recovery_plan {
 };
 
 /* Sets plan->missing from the state s, and appends the text of the question to `out`, without a
- * final newline. plan->point must be set. `subject` is "standby" or "node". */
+ * final newline. plan->point must be set. s is NULL if the files are known to be complete.
+ * `subject` is "standby" or "node". */
 void recovery_plan_describe(struct recovery_plan *plan,
                             const struct data_files *files,
                             const struct state *s,

@@ -560,8 +560,12 @@ static void
 begin_local(struct backup *b)
 {
     const struct state *s = replica_state(b->node->replica);
-    if (s->epoch_leader == 0) {
-        command_fail(end(b), EXIT_NO_LEADER, "this standby has not received its data yet");
+    const char *dir = b->node->config->data_dir;
+    if (s->epoch_leader == 0 || b->node->startup.is_replaying) {
+        command_fail(end(b), EXIT_NO_LEADER,
+                     "this standby has not caught up with a leader since it started: try again "
+                     "later, or stop it and run 'holdfastctl data backup %s FILE'",
+                     dir);
         return;
     }
     b->is_local = true;

@@ -8,6 +8,7 @@
 #include "backup/recovery_plan.h"
 #include "node/members.h"
 #include "raft/rlog.h"
+#include "replica/standby.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -44,7 +45,7 @@ check_node(struct command *command, const struct rlog_status *log)
                      "second cluster: stop the remaining voters first. To switch sites without "
                      "loss, see docs/operations/standby.md",
                      voter);
-    else if (disk_is_rejoining(n->disk) || command_state(command)->epoch_leader == 0)
+    else if (disk_is_rejoining(n->disk))
         command_fail(command, EXIT_REFUSED,
                      "cannot recover from this standby, because it is still waiting for its data");
     else if (log->applied_index < log->snapshot_index || n->stop_until_ms != 0)
@@ -88,10 +89,17 @@ handle_cluster_takeover(struct command *command)
         return;
     }
     struct recovery_plan plan = {.point = find_point(command, &log)};
+    if (plan.point.time_ms == 0) {
+        command_fail(command, EXIT_REFUSED, "this standby has not received any data yet");
+        return;
+    }
     struct json_writer w = command_begin_json(command);
     json_put_u64(&w, "node", n->config->node_id);
     data_files_init(&files, n->config->data_dir);
-    recovery_plan_describe(&plan, &files, command_state(command), "standby", &command->text);
+    /* After a restart without a leader, the state lists files that its log has deleted since. */
+    bool is_known_complete = n->startup.is_replaying && standby_own_copy(n->replica).is_complete;
+    recovery_plan_describe(&plan, &files, is_known_complete ? nullptr : command_state(command),
+                           "standby", &command->text);
     data_files_fini(&files);
     recovery_plan_put_json(&plan, &w);
     json_put_bool(&w, "recovered", command->arg_count > 0);

@@ -131,7 +131,7 @@ test("the nodes that `cluster recover` has replaced stop serving, allow a backup
   }
 });
 
-test("split nodes help no other node to serve, and serve again after a restart", async (t) => {
+test("split nodes help no other node to serve, and serve again when their files are deleted", async (t) => {
   const [recovered, ...old] = await stoppedCluster(t);
   assert.equal(run("cluster", "recover", "--config", config(recovered), "--yes").status, 0);
   for (const node of [recovered, ...old]) start(node);
@@ -141,11 +141,14 @@ test("split nodes help no other node to serve, and serve again after a restart",
   start(recovered);
   await until(() => recovered.log.includes("one of the two nodes is split"));
   assert.equal(status(recovered).history, "none");
-  assert.match(problem(old[0], "no-leader").next, /restart the node/);
+  assert.match(problem(old[0], "no-leader").next, /delete split-DATE/);
   for (const node of old) {
     await stop(node);
     start(node);
+    await until(() => status(node).member === "split");
   }
+  const isSplitFile = (name) => name.startsWith("split-");
+  for (const node of old) rmSync(join(data(node), readdirSync(data(node)).find(isSplitFile)));
   await until(() => [recovered, ...old].every((node) => has(node, "real")));
 });
 
