@@ -14,7 +14,7 @@ MUTANTS = \
 	tests/mutants/raft/rlog_store.c \
 	tests/mutants/raft/rlog_disk_health.c \
 	tests/mutants/raft/rlog_submit.c
-REPLICA_MUTANTS = tests/mutants/src/replica/replica.c
+REPLICA_MUTANTS = tests/mutants/src/replica/replica.c tests/mutants/src/replica/standby.c
 HISTORY_MUTANTS = tests/mutants/src/replica/history.c
 CLEANFILES += $(MUTANTS) $(REPLICA_MUTANTS) $(HISTORY_MUTANTS)
 

@@ -171,7 +171,7 @@ clear_refused(const struct sim *s, const struct sim_store *a)
         struct model_segment *g = segment_model_find(s, f->name.id);
         if (g != NULL && f->bytes.size > 0 && f->bytes.size >= g->committed_bytes &&
             memcmp(f->bytes.data, g->bytes.data, g->committed_bytes) == 0)
-            g->refused &= (uint8_t) ~(1u << a->node->id);
+            g->refused &= (uint8_t)~(1u << a->node->id);
     }
 }
 
@@ -286,9 +286,15 @@ sim_archive_wipe(struct sim_node *n)
 }
 
 struct memfile *
+sim_store_files(const struct sim_node *n, enum store_kind kind)
+{
+    return n->archive == NULL ? NULL : n->archive->stores[kind].files.first;
+}
+
+struct memfile *
 sim_backlog_files(const struct sim_node *n)
 {
-    return n->archive == NULL ? NULL : n->archive->stores[STORE_BACKLOG].files.first;
+    return sim_store_files(n, STORE_BACKLOG);
 }
 
 void

@@ -28,6 +28,9 @@ void sim_archives_finish(struct sim *s);
 /* Returns the first of the node's backlog files, or NULL. */
 struct memfile *sim_backlog_files(const struct sim_node *n);
 
+/* Works like sim_backlog_files() for either store. */
+struct memfile *sim_store_files(const struct sim_node *n, enum store_kind kind);
+
 /* Deletes the node's backlog files. The node must be down. */
 void sim_backlog_wipe(struct sim_node *n);
 

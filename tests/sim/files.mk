@@ -78,6 +78,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/segments.c tests/sim/segments.h \
 	tests/sim/shrink.c \
 	tests/sim/sim.h \
+	tests/sim/standby.c tests/sim/standby.h \
 	tests/sim/world.c \
 	tests/mutants/broken.c tests/mutants/broken.h
 nodist_tests_sim_holdfast_sim_SOURCES = $(MUTANTS) $(REPLICA_MUTANTS)

@@ -7,6 +7,7 @@
 #include "base/minmax.h"
 #include "raft/wire.h"
 #include "tests/sim/checker/checker.h"
+#include "tests/sim/standby.h"
 
 #include <string.h>
 
@@ -55,9 +56,10 @@ push_frame(struct sim *s,
 /* Returns a frame's arrival time, which preserves order unless FAULT_SHUFFLE
  * applies. */
 static uint64_t
-arrival(struct sim *s, uint32_t from, uint64_t to)
+arrival(struct sim *s, uint32_t from, uint64_t to, size_t size_bytes)
 {
-    uint64_t at = s->now_us + sim_range(s, 80, 1500);
+    uint64_t at =
+        s->now_us + sim_range(s, 80, 1500) + sim_standby_delay_us(s, from, to, size_bytes);
     if (sim_chance(s, sim_fault_rate(s, FAULT_SLOW)))
         at += sim_range(s, 1000, 200000);
     if (sim_chance(s, sim_fault_rate(s, FAULT_SHUFFLE)))
@@ -103,7 +105,7 @@ transmit(struct sim *s,
     if (!a->is_linked[b->id] || !b->is_alive || sim_is_cut(s, a->id, b->id) ||
         sim_chance(s, sim_fault_rate(s, FAULT_LOSS)))
         return;
-    uint64_t at = arrival(s, a->id, b->id);
+    uint64_t at = arrival(s, a->id, b->id, body->size);
     if (sim_chance(s, sim_fault_rate(s, FAULT_TWICE))) {
         uint64_t late_us =
             sim_chance(s, 100) ? sim_range(s, 100000, 4000000) : sim_range(s, 1, 50000);

@@ -205,15 +205,16 @@ print_paging(const struct sim_counts *c)
 static void
 print_counts(const struct sim_counts *c)
 {
-    (void)printf("nodes: elections %llu, leader epochs %llu, fenced %llu, recoveries "
-                 "%llu, torn tails %llu, rejoined empty %llu, membership changes %llu, "
-                 "snapshots %llu (refused %llu), installs %llu, fatal errors %llu\n",
-                 (unsigned long long)c->elections, (unsigned long long)c->epochs,
-                 (unsigned long long)c->fencings, (unsigned long long)c->recoveries,
-                 (unsigned long long)c->torn, (unsigned long long)c->rejoins,
-                 (unsigned long long)c->members, (unsigned long long)c->snapshots,
-                 (unsigned long long)c->snapshots_refused, (unsigned long long)c->installs,
-                 (unsigned long long)c->fatals);
+    (void)printf(
+        "nodes: elections %llu, leader epochs %llu, fenced %llu, recoveries "
+        "%llu, torn tails %llu, rejoined empty %llu, membership changes %llu, "
+        "snapshots %llu (refused %llu), installs %llu, kept copies %llu, fatal errors %llu\n",
+        (unsigned long long)c->elections, (unsigned long long)c->epochs,
+        (unsigned long long)c->fencings, (unsigned long long)c->recoveries,
+        (unsigned long long)c->torn, (unsigned long long)c->rejoins, (unsigned long long)c->members,
+        (unsigned long long)c->snapshots, (unsigned long long)c->snapshots_refused,
+        (unsigned long long)c->installs, (unsigned long long)c->copies_kept,
+        (unsigned long long)c->fatals);
     (void)printf("clients: confirmed with durability 0 %llu, 1 %llu, 2 %llu; disk full "
                  "%llu; settled %llu; deliveries %llu; resumed %llu (refused %llu); "
                  "commands %llu (reads %llu); redriven %llu; copies %llu (delivered "

@@ -12,6 +12,7 @@
 #include "raft/rlog.h"
 #include "tests/sim/disk.h"
 #include "tests/sim/segments.h"
+#include "tests/sim/standby.h"
 
 #include <string.h>
 
@@ -91,7 +92,9 @@ resolve(struct sim *s, struct who who, uint32_t it, uint32_t peer)
     struct sim_node *leader = sim_leader(s);
     switch (who.kind) {
     case WHO_NODE:
-        return who.number >= 1 && who.number <= s->node_count ? &s->nodes[who.number] : NULL;
+        return who.number >= 1 && who.number <= s->node_count && who.number != s->standby.id
+                   ? &s->nodes[who.number]
+                   : NULL;
     case WHO_LEADER:
         return leader;
     case WHO_FOLLOWER:
@@ -202,7 +205,7 @@ sim_is_cut(const struct sim *s, uint32_t from, uint32_t to)
 {
     const struct sim_nemesis *x = s->nemesis;
     uint64_t now = s->now_us;
-    if (now < x->cut_until_us[from][to])
+    if (now < x->cut_until_us[from][to] || sim_standby_is_cut(s, from, to))
         return true;
     return (now < x->flap_until_us[from] && now / x->flap_us[from] % 2 == 0) ||
            (now < x->flap_until_us[to] && now / x->flap_us[to] % 2 == 0);
@@ -588,6 +591,7 @@ sim_nemesis_open(struct sim *s)
         x->plan = *s->options.plan;
     else
         plan_make(&options, &x->plan);
+    sim_standby_plan(s, &x->plan);
     s->slow_link.is_checked = x->plan.count > 0 && x->plan.faults[0].kind == FAULT_BULK;
     for (uint32_t i = 0; i < x->plan.count; i++) {
         const struct fault *f = &x->plan.faults[i];

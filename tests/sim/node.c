@@ -7,6 +7,7 @@
 #include "tests/sim/checker/checker.h"
 #include "tests/sim/outputs.h"
 #include "tests/sim/segments.h"
+#include "tests/sim/standby.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -178,6 +179,7 @@ open_replica(struct sim *s, struct sim_node *n)
                 .segment_bytes = s->segment_bytes,
             },
         .stores = {sim_archive_open(n, STORE_ARCHIVE), sim_archive_open(n, STORE_BACKLOG)},
+        .keeper = sim_keeper_open(n),
         /* With paging, snapshots stay small, so a run would otherwise take very many. */
         .snapshot_bytes = s->resident_bytes == 0 ? 30000
                           : s->is_busy           ? 200000
@@ -237,6 +239,7 @@ sim_node_kill(struct sim *s, struct sim_node *n, bool is_machine)
     struct list_node *node;
     while ((node = list_pop_front(&n->rpcs)) != NULL)
         rpc_free(CONTAINER_OF(node, struct rpc_msg, in_queue));
+    sim_keeper_stop(n);
     replica_close(n->replica);
     n->replica = NULL;
     sim_disk_stop(n->disk, is_machine);
@@ -445,6 +448,7 @@ after_iteration(struct sim *s, struct sim_node *n)
     n->iterations++;
     sim_check_memory(s, n);
     sim_check_ledgers(s, n);
+    sim_standby_check(s, n);
     if (n->iterations % 256 == 0)
         checker_node(s->checker, s, n);
     watch(s, n);

@@ -90,6 +90,7 @@ enum sim_event_type {
     EVENT_SEND, /* A frame leaves a node whose event loop was blocked. */
     EVENT_LIVENESS,
     EVENT_PLUG, /* A FAULT_UNPLUG ends. */
+    EVENT_STANDBY,
 };
 
 struct sim_event {
@@ -140,7 +141,7 @@ struct sim_counts {
     uint64_t attached, recovered, retried, closed, duplicates, body_refs, parts;
     uint64_t paged_out, paged_in, drained;
     uint64_t segments, key_segments, segments_dropped, segments_corrupted;
-    uint64_t segments_adopted, restored;
+    uint64_t segments_adopted, restored, copies_kept;
     /* The runs in which a majority was healthy for the liveness bound while another member was
      * faulty. */
     uint64_t degraded_runs;
@@ -213,7 +214,28 @@ struct sim_memory {
     uint64_t admitted_bytes;
 };
 
+/* The files and the current step of a node's keeper (standby.h). */
+struct sim_keeper {
+    bool is_marked;
+    uint64_t kept_ms;
+    enum keeper_step step;
+    uint64_t as_of_ms;
+    uint64_t done_us;
+};
+
+/* The permanent standby (standby.h). */
+struct sim_standby {
+    uint32_t id; /* 0 if the run has none. */
+    uint64_t delay_us;
+    uint64_t bytes_per_ms;
+    uint64_t free_us[2]; /* When each direction of its link can take the next frame. */
+    uint64_t cut_until_us;
+    uint64_t promised_ms; /* The time of the newest state that it has reported as complete. */
+    uint64_t check_at_us;
+};
+
 struct sim_node {
+    struct sim_keeper keeper;
     uint64_t snapshot_digest; /* The state's digest when its last snapshot began. */
     struct sim_memory memory;
     struct sim *sim;
@@ -359,6 +381,7 @@ struct sim {
     uint64_t grace_ms;
     struct sim_clock_check clock;
     struct sim_slow_link slow_link;
+    struct sim_standby standby;
     /* The last time at which a leader was serving, or at which faults made it
      * acceptable to have no leader. */
     uint64_t served_us;

@@ -8,6 +8,7 @@
 #include "tests/sim/client/client.h"
 #include "tests/sim/pull.h"
 #include "tests/sim/segments.h"
+#include "tests/sim/standby.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -235,6 +236,9 @@ dispatch(struct sim *s, struct sim_event *e)
     case EVENT_PLUG:
         sim_links_update(s);
         break;
+    case EVENT_STANDBY:
+        sim_standby_event(s);
+        break;
     case EVENT_HEAL:
         sim_heal(s);
         break;
@@ -248,10 +252,11 @@ open_world(struct sim *s)
 {
     struct rlog_members *members = &s->initial_members;
     int64_t skew = sim_chance(s, 500) ? SIM_CLOCK_SPREAD_MS : 20;
-    for (uint32_t i = 1; i <= s->options.nodes; i++) {
+    uint32_t count = (uint32_t)s->options.nodes + (s->standby.id != 0);
+    for (uint32_t i = 1; i <= count; i++) {
         struct rlog_member *m = &members->members[members->count++];
         m->id = i;
-        m->is_voter = true;
+        m->is_voter = i != s->standby.id;
         (void)snprintf(m->address, sizeof m->address, "node-%u:1", i);
     }
     for (uint32_t i = 1; i <= s->node_count; i++) {
@@ -261,11 +266,11 @@ open_world(struct sim *s)
         list_init(&n->rpcs);
         n->disk = sim_disk_new(s, i);
         n->is_member = i <= s->options.nodes;
-        if (n->is_member)
+        if (i <= count)
             sim_disk_format(n->disk, members);
         sim_node_set_clock(s, n, (int64_t)sim_range(s, 0, (uint64_t)skew));
     }
-    for (uint32_t i = 1; i <= s->options.nodes; i++)
+    for (uint32_t i = 1; i <= count; i++)
         sim_node_start(s, &s->nodes[i]);
 }
 
@@ -385,6 +390,7 @@ sim_run(const struct sim_options *options, struct sim_result *ret_result)
     sim_push(s, heal_us + SIM_QUIET_US, &(struct sim_event){.type = EVENT_END});
     run_events(s);
     checker_finish(s->checker, s);
+    sim_standby_finish(s);
     s->counts.virtual_ms = s->now_us / 1000;
     s->counts.events = s->event_count;
     s->counts.unpaged_runs = s->counts.paged_out == 0 || s->counts.paged_in == 0;

@@ -59,7 +59,7 @@ sim_node_set_clock(struct sim *s, struct sim_node *n, int64_t skew_ms)
     for (uint32_t i = 0; i < s->node_count; i++)
         max_skews_ms[i] = s->nodes[i + 1].max_skew_ms;
     /* If the membership changes, a single voter can become the majority. */
-    uint32_t quorum = s->options.has_members ? 1 : s->node_count / 2 + 1;
+    uint32_t quorum = s->options.has_members ? 1 : (uint32_t)s->options.nodes / 2 + 1;
     s->clock.max_offset_ms = largest(max_skews_ms, s->node_count, quorum);
 }
 
@@ -111,7 +111,7 @@ check_steady(struct sim *s, const struct sim_node *leader, int64_t offset_ms)
     bool has_messages = replica_state(leader->replica)->messages_bytes > 0;
     bool has_survivor = false;
     uint32_t wrong = 0;
-    for (uint32_t id = 1; id <= s->node_count; id++) {
+    for (uint32_t id = 1; id <= s->node_count && id != s->standby.id; id++) {
         const struct sim_node *n = &s->nodes[id];
         has_survivor |= n->is_alive && n->incarnation == c->incarnations[id];
         c->incarnations[id] = n->incarnation;

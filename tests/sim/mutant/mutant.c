@@ -42,6 +42,9 @@
     "1500 unplug f1 1200, 2650 kill leader 100, 4000 unplug f1 1200, "                             \
     "5150 kill leader 100, 6500 unplug f1 1200, 7650 kill leader 100"
 
+/* The voters have no faults. The standby brings its own (tests/sim/standby.c). */
+#define PLAN_STANDBY "0 uncut -"
+
 static const struct mutant mutants[] = {
     /* The mutants of the Raft log's ordering rules (R1 to R10 in
      * docs/internals/raft.md).
@@ -454,6 +457,18 @@ static const struct mutant mutants[] = {
      .what = "a node applies its entire log before it installs a snapshot",
      .broken = BROKEN_KEEP_UNCOMMITTED,
      .plan = "3000 isolate leader 4000"},
+    {.name = "kept-copy-deleted",
+     .what = "a standby deletes complete-DATE as soon as it has installed the snapshot",
+     .broken = BROKEN_KEPT_DELETED,
+     .plan = PLAN_STANDBY},
+    {.name = "complete-without-files",
+     .what = "a standby counts as complete before it has fetched its files",
+     .broken = BROKEN_STANDBY_FILES,
+     .plan = PLAN_STANDBY},
+    {.name = "standby-applies-unsynced",
+     .what = "a standby applies entries that a power failure can take from its log",
+     .broken = BROKEN_STANDBY_SYNC,
+     .plan = PLAN_STANDBY},
     {.name = "unsynced-removal",
      .what = "the record that empties a segment is not synced",
      .broken = BROKEN_REMOVAL},
