@@ -149,18 +149,6 @@ async function post(path, fields, read, signal = timeLimit(fields), key = stored
 export const runCommand = (command, fields = {}, signal, key) =>
   post(command, fields, (response) => response.json(), signal, key);
 
-/** A reviver that preserves the numbers which JavaScript would round, so that they can be sent back. */
-const keepNumbers = (_, value, { source } = {}) =>
-  typeof value === "number" && source && source !== String(value) ? JSON.rawJSON(source) : value;
-
-/** Works like runCommand() for a command that takes only the arguments of holdfastctl. */
-export async function runArguments(...argv) {
-  const readResult = async (response) => JSON.parse((await response.text()).trim().split("\n").at(-1), keepNumbers);
-  const { exit, json } = await post("control", { argv }, readResult);
-  if (exit !== 0) throw new ApiError(0, json.error, exit, json.code);
-  return json;
-}
-
 /** Sends a base protocol admin request to a queue. See holdfast-protocol(7). */
 export const sendAdminRequest = (queue, request) => runCommand("admin/request", { queue, request });
 

@@ -1,7 +1,6 @@
 // The dialogs that create and delete queues, topics and subscriptions.
 import { runCommand } from "./api.js";
 import { connectionCode, loadAddresses } from "./connect.js";
-import { saveQueue } from "./definitions.js";
 import { h } from "./dom.js";
 import { count, route, splitHost } from "./format.js";
 import { chosenHost, hasHosts } from "./hosts.js";
@@ -55,7 +54,7 @@ export function openNewSubscriptionDialog(topic) {
 /** Returns a delete button that requires confirmation. contents describes what a topic or exchange loses. */
 export function deleteButton(kind, name, contents) {
   function ask(dryRun, answer, outdated) {
-    const { messages, lag, exchange_delayed: delayed, sources_note: sources, restorable } = dryRun;
+    const { messages, lag, exchange_delayed: delayed, sources_note: sources } = dryRun;
     // A busy queue could never be deleted if the second question also excluded new messages.
     const force = outdated === "messages";
     confirmAction({
@@ -69,14 +68,13 @@ export function deleteButton(kind, name, contents) {
         delayed > 0 && `Up to ${count(delayed, "delayed message")} will reach no queue, and be deleted when due. `,
         force && "All messages that still arrive are deleted too. ",
         trashOutlook(dryRun),
-        restorable && " Its credentials and schedules cannot be restored.",
       ],
       verb: `Delete it with ${contents ?? count(messages + lag, "message") + (force ? " or more" : "")}`,
       async work() {
-        const saved = restorable ? await saveQueue(name) : null;
+        const screen = location.hash;
         const reply = await answer({ force });
         closeDialogAndVisit(route(["topic", "exchange"].includes(kind) ? "topics" : "queues"));
-        return { text: `Deleted ${name}.`, undo: undoOf(name, reply, saved) };
+        return { text: `Deleted ${name}.`, undo: undoOf(name, reply, screen) };
       },
     });
   }

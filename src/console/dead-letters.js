@@ -23,7 +23,7 @@ import { countAndAsk } from "./question.js";
 import { isRedriving } from "./tasks.js";
 import { action, dismissDialog, openDialog, showToast } from "./screen.js";
 import { confirmTransfer, matchFilter } from "./transfer.js";
-import { DEAD_LETTERS_RETURN, trashOutlook, undoOf } from "./undo.js";
+import { trashOutlook, undoOf } from "./undo.js";
 
 const RECOUNT_PAUSE_FACTOR = 10; // the pause between two runs of "dlq groups", as a multiple of its duration
 const MAX_REDRIVE_COUNT = 1000; // the limit of "dlq redrive --count" with a dead-letter queue
@@ -163,7 +163,7 @@ function deleteHandler(queue, group) {
       title: `Delete ${count(total, "dead letter")} of ${queue}?`,
       text: [
         trashOutlook(dryRun),
-        dryRun.restorable ? ` ${DEAD_LETTERS_RETURN} ` : " ",
+        " ",
         group ? `Reason: ${reasonText(group)}` : "Dead letters with any reason are deleted.",
       ],
       verb: `Delete ${number(total)}`,

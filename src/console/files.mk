@@ -11,7 +11,6 @@ console_files = \
 	src/console/create.js \
 	src/console/credentials.js \
 	src/console/dead-letters.js \
-	src/console/definitions.js \
 	src/console/dom.js \
 	src/console/edits.js \
 	src/console/exchanges.js \

@@ -1,6 +1,5 @@
 // The Trash screen, which lists the bins with their actions, and the screen with the messages of one bin.
 import { ApiError, may, maySee, runCommand } from "./api.js";
-import { queueExists } from "./definitions.js";
 import { h } from "./dom.js";
 import { mayRead, preview, searchPlaces } from "./find.js";
 import { count, date, decoded, number, route, sentence, size, splitHost, splitName } from "./format.js";
@@ -24,17 +23,18 @@ import {
   withCommands,
 } from "./parts.js";
 import { countAndAsk } from "./question.js";
-import { action, draw, openDialog, refresh, watchFront } from "./screen.js";
+import { action, closeDialog, draw, openDialog, refresh, showToast, watchFront } from "./screen.js";
 import { MAX_LISTED, isRecent, taskList } from "./tasks.js";
-import { confirmTransfer, destinationField } from "./transfer.js";
-import { DEAD_LETTERS_RETURN } from "./undo.js";
+import { confirmTransfer, destinationField, runWithExpiryCheck } from "./transfer.js";
+import { leftOutList, showLeftOut } from "./undo.js";
 
 /**
  * @typedef {{ bin: string, source: string, source_exists: boolean, cause: string, dead: boolean, messages: number,
- *   bytes: number, created_ms: number, ends_ms: number, incomplete: boolean, missed: number }} Bin
+ *   bytes: number, created_ms: number, ends_ms: number, incomplete: boolean, missed: number,
+ *   definition?: boolean }} Bin
  */
 
-const MAX_BINS = 2000; // TRASH_BINS_MAX in src/queue/trash/trash_fields.h
+const MAX_BINS = 4000; // TRASH_BINS_MAX in src/queue/trash/trash_fields.h
 const PAGE_SIZE = 50;
 
 /** @type {Record<string, string>} */
@@ -75,11 +75,40 @@ export async function countTrash(queue) {
 export const trashLink = (queue, total) =>
   total > 0 && h("p.quick", h("a", { href: route("trash", queue) }, `${count(total, "message")} in the trash`));
 
+/** @type {(bin: Bin, request: object, dryRun: any) => void} */
+function confirmRecreation(bin, request, dryRun) {
+  const name = sourceName(bin);
+  async function proceed() {
+    const reply = await runWithExpiryCheck("trash/restore", request);
+    closeDialog();
+    showToast(reply.total > 0 ? `Restoring ${name} with ${count(reply.total, "message")}.` : `Restored ${name}.`);
+    showLeftOut(name, reply);
+  }
+  const { earlier, left_out_count: leftOut } = dryRun;
+  openDialog({
+    title: `Create ${name} again, with ${count(dryRun.moved, "message")}?`,
+    view: () =>
+      form(
+        "Restore",
+        proceed,
+        h(
+          "p",
+          "It returns with its settings, passwords, bindings and schedules.",
+          leftOut > 0 && " These are left out:",
+        ),
+        leftOutList(dryRun),
+        earlier && h("p", `${count(earlier.messages, "older message")} of this queue will stay in other bins.`),
+      ),
+  });
+}
+
 /** @type {(bin: Bin, request: object) => Promise<void>} */
 async function confirmRestore(bin, request) {
   const isStillOpen = watchFront();
-  const { to, moved: total, remaining, warning } = await runCommand("trash/restore", { ...request, "dry-run": true });
+  const dryRun = await runCommand("trash/restore", { ...request, "dry-run": true });
+  const { to, moved: total, remaining, warning } = dryRun;
   if (!isStillOpen()) return;
+  if (dryRun.created) return confirmRecreation(bin, request, dryRun);
   const staying = remaining > 0 && `${count(remaining, "message")} cannot return now, and will stay in the trash.`;
   if (total === 0) throw new ApiError(409, staying || "No message in this bin matches.");
   confirmTransfer({
@@ -91,7 +120,6 @@ async function confirmRestore(bin, request) {
     effects: [
       `${count(total, "message goes", "messages go")} to the end of ${to}, oldest first.`,
       staying,
-      bin.dead && DEAD_LETTERS_RETURN,
       "They keep their ids and due times, and get new attempts and a new retention period.",
     ],
     /** @type {(howMany: number, confirmation: object) => Promise<string>} */
@@ -102,30 +130,12 @@ async function confirmRestore(bin, request) {
   });
 }
 
-/** @type {(bin: Bin, request: { to: string, vhost?: string }) => void} */
-function confirmCreation(bin, request) {
-  const { to: name, vhost } = request;
-  async function create() {
-    await runCommand("queue/declare", { name, vhost });
-    await confirmRestore(bin, request);
-  }
-  const advice =
-    "It gets the default settings and no bindings. If an application declares it with arguments, let that application create it instead.";
-  openDialog({
-    title: `Create the queue ${name}?`,
-    view: () => form("Create the queue", create, h("p", `There is no queue with this name. ${advice}`)),
-  });
-}
-
 /** @type {(bin: Bin) => void} */
 function openRestoreDialog(bin) {
   /** @type {(values: { to?: string, key?: string }) => Promise<void>} */
   async function proceed({ to = "", key }) {
-    const isStillOpen = watchFront();
     const filter = key && `routing-key=${key.replaceAll(",", ",,")}`;
-    const request = { bin: bin.bin, to, vhost: hostOfTyped(to, bin.source), filter };
-    const exists = await queueExists(to, request.vhost);
-    if (isStillOpen()) await (exists ? confirmRestore : confirmCreation)(bin, request);
+    await confirmRestore(bin, { bin: bin.bin, to, vhost: hostOfTyped(to, bin.source), filter });
   }
   const isGone = !isOfExchange(bin) && !bin.source_exists;
   const value = !isOfExchange(bin) && splitHost(bin.source)[1];
@@ -135,7 +145,7 @@ function openRestoreDialog(bin) {
       form(
         "Count the messages",
         proceed,
-        isGone && h("p", "This queue no longer exists. Keep its name to create it again, or name another queue."),
+        isGone && h("p", "This queue no longer exists. Keep its name to restore it too, or name another queue."),
         destinationField("Target queue", bin.source, { value }),
         isOfExchange(bin) && field("Routing key", { name: "key" }, "Leave empty to restore all messages."),
       ),
@@ -163,12 +173,13 @@ function binButtons(bin) {
   /** @type {(verb: string) => object} */
   const label = (verb) => ({ "aria-label": `${verb}: ${sourceName(bin)}, ${causeText(bin)}` });
   const inspect = () => location.assign(route("bin", bin.bin));
+  // Only messages can go to another queue.
+  const isOnlyDefinition = bin.definition && (bin.messages === 0 || isOfExchange(bin));
+  const restore = isOnlyDefinition ? action(() => confirmRestore(bin, { bin: bin.bin })) : () => openRestoreDialog(bin);
   return [
-    mayRead(bin.bin) && button("Inspect", inspect, label("Inspect")),
-    may(bin.bin, "manage") && [
-      button("Restore", () => openRestoreDialog(bin), label("Restore")),
-      button("Delete", deleteHandler(bin), label("Delete")),
-    ],
+    mayRead(bin.bin) && bin.messages > 0 && button("Inspect", inspect, label("Inspect")),
+    (may(bin.bin, "manage") || may(bin.source, "manage")) && button("Restore", restore, label("Restore")),
+    may(bin.bin, "manage") && button("Delete", deleteHandler(bin), label("Delete")),
   ];
 }
 

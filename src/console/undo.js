@@ -1,15 +1,17 @@
 // Says in a question what the trash will keep, and undoes a purge or deletion from the toast that reports it.
-import { ApiError, may, runCommand } from "./api.js";
-import { queueExists, recreateQueue } from "./definitions.js";
+import { ApiError, runCommand } from "./api.js";
+import { h } from "./dom.js";
 import { HOUR, SECOND, count, route, sentence } from "./format.js";
-import { withCommands } from "./parts.js";
-import { showToast, watchFront } from "./screen.js";
-import { runWithExpiryCheck } from "./transfer.js";
+import { button, buttonRow, closeButton, withCommands } from "./parts.js";
+import { dismissDialog, openDialog, showToast, watchFront } from "./screen.js";
+import { runWithExpiryCheck, warningAlert } from "./transfer.js";
+
+/** @typedef {{ kind: string, name: string, reason: string }} Part */
+/** @typedef {{ created?: boolean, left_out?: Part[], left_out_count?: number }} Recreation */
+/** @typedef {{ bins: string[], bin_count: number, messages: number }} Earlier */
 
 const POLL_INTERVAL = SECOND / 2;
 const RETRY_DURATION = 24 * HOUR; // An Undo that has failed must outlast the outage.
-
-export const DEAD_LETTERS_RETURN = "Dead letters return as waiting messages.";
 
 /**
  * Returns the sentences that end the question about a purge or deletion.
@@ -37,93 +39,108 @@ async function waitForEnd(task) {
 }
 
 /**
- * Restores the bins to their sources, and returns the text of the toast. A queue runs only one restore at a time.
- * Removes each bin from the array when its restore has ended.
+ * Returns the list of the parts of a definition that a restore leaves out, or false if there are none.
  *
- * @param {string[]} bins
+ * @param {Recreation} reply
+ * @returns {any}
+ */
+export function leftOutList({ left_out: parts = [], left_out_count: total = 0 }) {
+  const rows = parts.map(({ kind, name, reason }) => h("li", `${kind} ${name}: ${reason}`));
+  return total > 0 && h("ul", rows, total > parts.length && h("li", `and ${total - parts.length} more`));
+}
+
+/** @type {(name: string, reply: Recreation) => void} */
+export function showLeftOut(name, reply) {
+  if (!reply.left_out_count) return;
+  openDialog({
+    title: `The restore of ${name} has left out ${count(reply.left_out_count, "part")}`,
+    view: () => [leftOutList(reply), buttonRow(closeButton("Close", { autofocus: true }))],
+  });
+}
+
+/**
+ * Asks whether the earlier bins of a queue should return too, because they would otherwise follow the newer messages.
+ * Returns the requests that the user has chosen, or null.
+ *
+ * @param {string} queue
+ * @param {Earlier} earlier
+ * @param {object[]} requests
+ * @returns {Promise<object[] | null>}
+ */
+async function chooseBins(queue, { bins, bin_count: total, messages }, requests) {
+  const all = { queue, all: true };
+  const { warning } = await runCommand("trash/restore", { ...all, "dry-run": true });
+  const names = bins.join(", ") + (total > bins.length ? ` and ${total - bins.length} more` : "");
+  return new Promise((answer) => {
+    /** @type {(label: string, choice: object[]) => Element} */
+    const choose = (label, choice) => button(label, () => (answer(choice), dismissDialog()));
+    openDialog({
+      title: `Also restore ${count(messages, "earlier message")} of ${queue}?`,
+      view: () => [
+        h("p", `They are in ${names}. If you restore them later, they follow the newer messages.`),
+        warningAlert(warning),
+        buttonRow(
+          closeButton("Cancel", { autofocus: true }),
+          choose("Undo only this", requests),
+          choose("Restore all, oldest first", [{ ...all, yes: true }]),
+        ),
+      ],
+      onclose: () => answer(null),
+    });
+  });
+}
+
+/**
+ * Runs the restores, and returns the text of the toast. A queue runs only one restore at a time. Removes each request
+ * from the array when its restore has ended.
+ *
+ * @param {string} queue
+ * @param {object[]} requests
+ * @param {() => void} started
  * @returns {Promise<string>}
  */
-async function restoreBins(bins) {
+async function restore(queue, requests, started) {
   let [restored, remaining] = [0, 0];
-  while (bins.length > 0) {
-    const task = await waitForEnd(await runWithExpiryCheck("trash/restore", { bin: bins[0] }));
-    bins.shift();
+  while (requests.length > 0) {
+    const reply = await runWithExpiryCheck("trash/restore", requests[0]);
+    started();
+    const task = await waitForEnd(reply);
+    requests.shift();
+    showLeftOut(queue, reply);
     restored += task.moved;
     remaining += task.remaining ?? 0;
     if (task.state !== "finished")
       return `The restore has stopped after ${count(restored, "message")}. ${task.failure ?? ""} The rest are in the trash.`;
   }
   const rest = remaining > 0 ? ` The trash keeps ${count(remaining, "message")} that cannot return.` : "";
-  return `Restored ${count(restored, "message")}.${rest}`;
+  return `Restored ${restored > 0 ? count(restored, "message") : queue}.${rest}`;
 }
 
 /**
- * Throws if the bins have more than the purged messages. The purges of one minute share their bins.
- *
- * @param {string[]} bins
- * @param {number} purged
- */
-async function requireOnlyPurge(bins, purged) {
-  let held = 0;
-  for (const bin of bins) held += (await runCommand("trash/restore", { bin, "dry-run": true })).moved;
-  if (held > purged) throw new ApiError(409, "Undo would also restore the messages of another purge.");
-}
-
-/** @type {(bin: string) => Promise<boolean>} */
-const binExists = (bin) =>
-  runCommand("trash/restore", { bin, "dry-run": true }).then(
-    () => true,
-    (error) => (error.status === 404 ? false : Promise.reject(error)),
-  );
-
-/** @type {() => Promise<boolean>} */
-const hasUnroutable = async () =>
-  (await runCommand("trash/list", {})).bins.some((/** @type {{ source: string }} */ bin) =>
-    bin.source.startsWith("topics/"),
-  );
-
-/**
- * Returns the function for the Undo button, or undefined if the key can undo nothing. `saved` is the result of
- * saveQueue() if the queue was deleted.
+ * Returns the function for the Undo button, or undefined if the reply to a purge or deletion names no bin.
  *
  * @param {string} queue
- * @param {{ bins?: string[], purged?: number }} reply
- * @param {import("./definitions.js").SavedQueue | null} [saved]
+ * @param {{ bins?: string[], earlier?: Earlier }} reply
+ * @param {string} [screen] The route of the restored object.
  * @returns {(() => Promise<void>) | undefined}
  */
-export function undoOf(queue, { bins = [], purged }, saved) {
-  const mayRestore = bins.every((bin) => may(bin, "manage") && may(queue, "publish"));
-  if (!mayRestore || (saved ? !may(queue, "admin") : bins.length === 0)) return undefined;
-  const left = [...bins];
-  let isRetry = false;
-  let hasMissedBin = false;
+export function undoOf(queue, { bins = [], earlier }, screen = route("queue", queue)) {
+  if (bins.length === 0) return undefined;
+  const own = bins.map((bin) => ({ bin }));
+  /** @type {object[] | null} */
+  let requests = earlier ? null : own;
   return async function undo() {
-    const isStillThere = watchFront();
-    showToast(`Restoring ${queue}. Keep this tab open until that has finished.`);
-    const notes = [];
     try {
-      const errors = saved ? await recreateQueue(saved) : [];
-      if (errors.length > 0) notes.push(`Some bindings or settings of ${queue} may be missing.`, errors[0]);
-      // A restore may have run although its reply was lost.
-      if (isRetry && left.length > 0 && (await queueExists(queue)) && !(await binExists(left[0]))) {
-        left.shift();
-        hasMissedBin = true;
-      }
-      if (hasMissedBin)
-        notes.push("Check its messages: either the earlier attempt has restored them, or their bin was deleted.");
-      if (purged) await requireOnlyPurge(left, purged);
-      if (isStillThere()) location.assign(route("queue", queue));
-      notes.unshift(left.length > 0 ? await restoreBins(left) : `Restored ${queue}.`);
-      if (saved && (await hasUnroutable()))
-        notes.push("The Trash page has unroutable messages, which may have been sent to it meanwhile.");
+      requests ??= await chooseBins(queue, /** @type {Earlier} */ (earlier), own);
+      if (!requests) return showToast("Nothing was restored.", { undo });
+      const isStillThere = watchFront();
+      showToast(`Restoring ${queue}.`);
+      showToast(await restore(queue, requests, () => isStillThere() && location.assign(screen)));
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
-      isRetry = true;
-      // Only this page has the definitions of a deleted queue.
       if (error.isOutage)
         return showToast(`${error.message} ${queue} is not yet restored.`, { undo, undoDuration: RETRY_DURATION });
-      notes.unshift(error.message, "The Trash page has the messages that were not restored.");
+      showToast(`${error.message} The Trash page has what can still be restored.`);
     }
-    showToast(notes.join(" "));
   };
 }

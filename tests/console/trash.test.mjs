@@ -61,8 +61,6 @@ it("undoes the deletion of a busy queue, with its name, arguments, bindings and 
   await deleteDuringTraffic(send);
   await tab.examine("undo");
   await tab.click("Undo");
-  await tab.sees("The messages may expire");
-  await tab.answer("Continue anyway");
   await tab.sees("Restored 3 messages.");
   assert.deepEqual(definitions(), defined);
   await send();
@@ -70,7 +68,7 @@ it("undoes the deletion of a busy queue, with its name, arguments, bindings and 
   for (const body of sent) assert.equal(`${(await get(channel, name)).content}`, body);
 });
 
-it("gives a queue that a client has declared again its bindings, and points to what was sent meanwhile", async () => {
+it("returns what was sent meanwhile, and shows what a queue that was declared again does not get", async () => {
   await channel.assertQueue("busy");
   await channel.bindQueue("busy", "sales", "open.*");
   await publish(channel, "sales", "open.eu", "before", PERSISTENT);
@@ -88,14 +86,15 @@ it("gives a queue that a client has declared again its bindings, and points to w
   await publish(channel, "", "busy", "meanwhile", PERSISTENT);
   await channel.assertQueue("busy");
   await tab.click("Undo");
-  await tab.sees(/Restored 1 message\..* unroutable messages/);
+  await tab.sees(/has left out \d parts?/);
+  await tab.answer("Close");
+  await tab.sees("Restored 2 messages.");
   assert.equal(await tab.button("Undo").count(), 0);
-  await publish(channel, "sales", "open.eu", "after", PERSISTENT);
   assert.equal((await channel.checkQueue("busy")).messageCount, 2);
   ctl("trash", "delete", "--all", "--yes");
 });
 
-it("offers Undo again if the node does not answer one of its steps", async () => {
+it("offers Undo again if the node does not answer, whether or not the restore has run", async () => {
   await channel.assertQueue("flaky", { maxLength: 50 });
   await channel.bindQueue("flaky", "sales", "flaky.*");
   await publish(channel, "sales", "flaky.eu", "kept", PERSISTENT);
@@ -103,72 +102,27 @@ it("offers Undo again if the node does not answer one of its steps", async () =>
   await tab.visit("queue/shop~flaky", "Waiting 1");
   await tab.click("Delete this queue");
   await tab.answer(/^Delete it with 1/);
-  // The requests that create the queue, bind it and restore its bin each fail once.
-  const failing = [/"definitions"/, /flaky\.\*/, /"bin":/];
-  await tab.page.route("**/v1/**", (route) =>
-    failing[0]?.test(route.request().postData() ?? "") ? (failing.shift(), route.abort()) : route.continue(),
-  );
-  for (let left = failing.length - 1; left >= 0; left--) {
-    await tab.click("Undo");
-    await until(() => failing.length === left);
-    await tab.sees(/The node did not respond\. \S*flaky is not yet restored\. ?Undo/);
-  }
-  await tab.click("Undo");
-  await tab.sees("Restored 1 message.");
-  await tab.page.unroute("**/v1/**");
-  assert.deepEqual(definitions(), defined);
-});
-
-it("finishes an Undo whose restore has run without a reply, also after minutes", async () => {
-  const queue = new Queue(cluster, "queue", "silent");
-  await queue.publish(2);
-  await tab.visit("queue/silent", "Waiting 2");
-  await tab.click("Delete this queue");
-  await tab.answer(/^Delete it with 2/);
-  await tab.sees("Deleted silent.");
-  await tab.page.route("**/v1/trash/restore", (route) => route.fetch().then(() => route.abort()), { times: 1 });
+  await tab.sees("Deleted");
   // Timers of up to five minutes now end at once, if they are longer than a request may take.
   await tab.page.evaluate(() => {
     const real = (globalThis.realTimeout = setTimeout);
     globalThis.setTimeout = (work, ms, ...rest) => real(work, ms > 30000 && ms <= 300000 ? 0 : ms, ...rest);
   });
-  await tab.click("Undo");
-  await tab.sees(/silent is not yet restored\. ?Undo/);
+  for (const fail of [(route) => route.abort(), (route) => route.fetch().then(() => route.abort())]) {
+    let hasFailed = false;
+    await tab.page.route("**/v1/trash/restore", (route) => fail(route).then(() => (hasFailed = true)), { times: 1 });
+    await tab.click("Undo");
+    await until(() => hasFailed);
+    await tab.sees(/The node did not respond\. \S*flaky is not yet restored\. ?Undo/);
+  }
   await tab.page.evaluate(() => void (globalThis.setTimeout = globalThis.realTimeout));
-  await until(() => ctl("trash", "list", "silent").bins.length === 0);
-  // The second attempt finds the bin missing, and then fails at its last request, which lists all bins.
-  let hasFailed = false;
-  await tab.page.route("**/v1/trash/list", (route) => {
-    if (hasFailed || route.request().postData() !== "{}") return route.continue();
-    hasFailed = true;
-    return route.abort();
-  });
   await tab.click("Undo");
-  await until(() => hasFailed);
-  await tab.sees(/silent is not yet restored\. ?Undo/);
-  await tab.page.unroute("**/v1/trash/list");
-  await tab.click("Undo");
-  await tab.sees("Restored silent. Check its messages");
-  assert.equal(queue.show().messages, 2);
+  await tab.sees(/Restored (1 message|\S*flaky)\./);
+  assert.deepEqual(definitions(), defined);
+  assert.equal((await channel.checkQueue("flaky")).messageCount, 1);
 });
 
-it("creates the queue and warns if its bin is deleted between two attempts of Undo", async () => {
-  const queue = new Queue(cluster, "queue", "emptied");
-  await queue.publish(2);
-  await tab.visit("queue/emptied", "Waiting 2");
-  await tab.click("Delete this queue");
-  await tab.answer(/^Delete it with 2/);
-  await tab.sees("Deleted emptied.");
-  await tab.page.route("**/v1/control", (route) => route.abort(), { times: 1 });
-  await tab.click("Undo");
-  await tab.sees(/emptied is not yet restored\. ?Undo/);
-  ctl("trash", "delete", "emptied", "--all", "--yes");
-  await tab.click("Undo");
-  await tab.sees("Restored emptied. Check its messages");
-  assert.equal(queue.show().messages, 0);
-});
-
-it("reconnects a dead-letter queue, and leaves another purge of the same minute in the trash", async () => {
+it("reconnects a dead-letter queue, and asks before an undo whether earlier bins should return too", async () => {
   const queue = new Queue(cluster, "queue", "failed");
   ctl("queue", "create", "work", "dead-letter-queue=failed");
   const defined = definitions();
@@ -179,17 +133,22 @@ it("reconnects a dead-letter queue, and leaves another purge of the same minute 
   await tab.sees("Restored failed.");
   assert.deepEqual(definitions(), defined);
 
-  for (const count of [3, 2]) {
-    ctl("msg", "purge", "failed", "--yes");
-    for (let i = 0; i < count; i++) ctl("pub", "--queue", "failed", "x");
+  const ids = await queue.publish(3);
+  ctl("msg", "purge", "failed", "--yes");
+  ids.push(...(await queue.publish(2)));
+  for (const [choice, restored] of Object.entries({ "Undo only this": 2, "Restore all, oldest first": 5 })) {
+    await tab.visit("queue/failed", "Waiting 2");
+    await tab.click("Purge");
+    await tab.answer("Delete 2");
+    await tab.click("Undo");
+    await tab.sees("Also restore 3 earlier messages of failed?");
+    await tab.answer(choice);
+    await tab.sees(`Restored ${restored} messages.`);
   }
-  await tab.visit("queue/failed", "Waiting 2");
-  await tab.click("Purge");
-  await tab.answer("Delete 2");
-  await tab.click("Undo");
-  await tab.sees("Undo would also restore the messages of another purge.");
-  assert.equal(queue.show().messages, 0);
-  ctl("trash", "delete", "--all", "--yes");
+  assert.deepEqual(
+    ctl("msg", "list", "failed").messages.map(({ id }) => id),
+    ids,
+  );
 });
 
 it("undoes the deletion of a subscription with its dead letters", async () => {
@@ -224,8 +183,8 @@ it("restores a deleted queue's messages on the Trash page", async () => {
   await tab.link("Trash").click();
   await tab.click("Restore: mail, Queue deleted");
   await tab.click("Count the messages");
-  await tab.click("Create the queue");
-  await tab.answer("Restore 3");
+  await tab.sees("Create mail again, with 3 messages?");
+  await tab.answer("Restore");
   await tab.sees("Restore in mail: finished with 3 messages");
   assert.deepEqual(
     ctl("msg", "search", "mail").messages.map(({ id }) => id),
