@@ -63,7 +63,7 @@ test("a deleted queue returns with its in-flight, delayed and dead messages, but
   assert.equal((await consumer.message()).id, held);
   await isPaged("deleted");
   assert.match((await t.json("queue delete deleted --dry-run")).trash_note, /for 7 days, except .* durability 0/);
-  assert.equal((await t.json("queue delete deleted --yes")).bins.length, 2);
+  assert.equal((await t.json("queue delete deleted --yes")).bins.length, 1);
   await t.json("trash restore deleted --all");
   assert.deepEqual((await idsOf("deleted")).sort(), [held, ...rest.slice(0, -1)].sort());
   const { delayed, dead_letter } = await t.show("deleted");
@@ -229,10 +229,13 @@ test("a restore continues after a failover, and does not take what fails again m
   assert.deepEqual([await idsOf("slow"), await causesOf("slow")], [ids.slice(purged), [`${purged} purged`]]);
 });
 
-test("a subscription's lag is not promised, and its list has its dead letters", async () => {
+test("a subscription's lag is promised only while it is archived, and its list has its dead letters", async () => {
   const [dead] = await t.publish(await t.pair("reader", "max-messages=2"), numbered(6));
   await t.json(`dlq move reader ${dead}`);
-  assert.match((await t.json("msg purge reader --dry-run")).trash_note, /only a replay/);
+  assert.match(
+    (await t.json("msg purge reader --dry-run")).trash_note,
+    /3 of them return only while a topic's archive has them/,
+  );
   await t.json("subscription delete reader --yes");
   assert.deepEqual((await binsOf("reader")).map(({ source }) => source).sort(), ["reader", "reader.dlq"]);
 });
@@ -256,10 +259,11 @@ test("erasure finds a customer's messages in the queue and in the bins of every 
 
 test("trash delete asks again if messages arrive", { skip: !hasProgram("script", "--version") }, async () => {
   await fill("asked", bodies("one"));
-  await t.json("msg purge asked --yes");
+  const ch = await open(); // The purges of clients share a bin.
+  await ch.purgeQueue("asked");
   const meanwhile = async () => {
     await t.publish("asked", bodies("two"));
-    await t.json("msg purge asked --yes");
+    await ch.purgeQueue("asked");
     return "y\n";
   };
   await onTerminal(["trash", "delete", "asked", "--all", "--socket", t.cluster.info.nodes[t.node].socket], 200, [

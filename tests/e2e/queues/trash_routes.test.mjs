@@ -176,9 +176,7 @@ for (const [name, removal] of Object.entries({ purged: "msg purge", deleted: "su
     const numbers = (messages) => messages.map(({ body }) => Number(body));
     const topic = await t.pair(name);
     // The subscriptions of a topic share the space for their backlogs.
-    await Promise.all(
-      Array.from({ length: 31 }, (_, i) => t.ask(`subscription create ${name}-${i} --topic ${topic} --kinds none`)),
-    );
+    for (let i = 0; i < 31; i++) await t.ask(`subscription create ${name}-${i} --topic ${topic} --kinds none`);
     await t.publish(topic, large(120, 0));
     const dryRun = await t.json(`${removal} ${name} --dry-run`);
     assert.ok((dryRun.skipped ?? dryRun.lag) > 0);
