@@ -49,8 +49,11 @@ test("a replacement withdraws the delivery, and a retry after a failover gets th
   const [result] = await publish(publisher, [second]);
   assert.deepEqual(result, { id: result.id, job: "replaced", started: true });
   assert.equal((await revocation(consumer)).id, id);
+  const { waits_for } = await t.json("job show replaced a");
+  assert.equal(waits_for.id, id);
+  assert.ok(waits_for.until_ms <= Date.now() + 30000, "a plain subscriber need not settle");
+  assert.equal((await consumer.ask({ id, ack: 0 })).code, 301);
   assert.equal((await consumer.message()).id, result.id);
-  assert.equal((await consumer.ask({ id, ack: 1 })).code, 301);
   assert.equal((await t.json(`msg history replaced ${id}`)).outcome, "replaced");
   await Promise.all([consumer.ask({ id: result.id, ack: 1 }), publisher.drop()]);
   await consumer.drop();
@@ -103,13 +106,14 @@ const CONSUMERS = {
 };
 
 for (const [name, open] of Object.entries(CONSUMERS)) {
-  test(`the late ack of a consumer of ${name} does not remove the job's replacement`, async () => {
+  test(`a replacement waits for the late ack of a consumer of ${name}, which does not remove it`, async () => {
     await t.json(`queue create ${name}`);
     await t.json(`pub ${name} one --job-id a`);
     const consumer = await open(name);
     const first = await consumer.receive();
     const { id, job, started } = await t.json(`pub ${name} two --job-id a --replace`);
     assert.deepEqual([first.body, job, started], ["one", "replaced", true]);
+    assert.match((await t.ctl(`job show ${name} a`)).out, /: waiting, .*\nit waits for message /);
     await first.ack();
     const second = await consumer.receive();
     assert.equal(second.body, "two");
@@ -130,7 +134,9 @@ test("a publisher cancels a job in flight only if it asks for that, and a repeat
   assert.equal((await revocation(consumer)).id, id);
   assert.equal((await t.json("job show cancelled a")).outcome, "cancelled");
 
-  await t.json("pub cancelled two --job-id a");
+  const successor = await t.json("pub cancelled two --job-id a");
+  assert.equal((await t.json("job show cancelled a")).waits_for.id, id);
+  assert.equal((await t.json(`msg promote cancelled ${successor.id}`)).promoted, 1);
   assert.equal((await consumer.message()).body, "two");
   assert.deepEqual(await api.ok("job/cancel", request), { ...job, result: "cancelled" });
   assert.match((await t.ctl("job cancel cancelled a --in-flight")).out, /: cancelled in flight, message /);

@@ -1,5 +1,6 @@
 /* Tests the health monitor on a real broker with a simulated clock. The tests cover
  * problems that take minutes to appear, and the limits on reports and searches. */
+#include "diagnostics/waits.h"
 #include "tests/unit/broker/support/api_helpers.h"
 #include "tests/unit/diagnostics/suites.h"
 
@@ -157,6 +158,38 @@ START_TEST(a_filling_disk_names_the_queue_that_grows)
     new_report()->can_see_nodes = true;
     report_problems(&report, NULL, NULL);
     expect("The fastest growth per hour is in demo (120 MiB).");
+}
+END_TEST
+
+/* tests/e2e/jobs/waits.test.mjs has the other causes. */
+static const struct {
+    enum wait_cause cause;
+    struct queue_sample sample;
+    const char *next;
+} WAITS[] = {
+    {WAIT_MOVING, {.waiting = 1}, "'holdfastctl problems'"},
+    {WAIT_UNREADABLE, {.waiting = 1, .unreadable_segments = 1}, "'holdfastctl backlog status'"},
+    {WAIT_UNRESPONSIVE, {.waiting = 1, .consumers = 2, .consumers_unresponsive = 2}, "Restart"},
+    {WAIT_LOOK_AHEAD, {.waiting = 1, .is_look_ahead_full = true}, "Consume or delete"},
+    {WAIT_MEMORY, {.waiting = 1, .is_held = true}, "prefetch"},
+};
+
+START_TEST(each_cause_of_a_wait_has_a_way_out)
+{
+    struct waits waits;
+    struct bytes text = {0};
+    struct queue *q = world_queue(&w);
+    waits_find(&(struct queue_sample){.waiting = 1}, q, WORLD_WALL_MS, &waits);
+    ck_assert(!waits_have(&waits, WAITS[_i].cause));
+    q->fence.phase = WAITS[_i].cause == WAIT_MOVING ? FENCE_CLOSED : FENCE_NONE;
+    waits_find(&WAITS[_i].sample, q, WORLD_WALL_MS, &waits);
+    q->fence.phase = FENCE_NONE;
+    ck_assert(waits_have(&waits, WAITS[_i].cause));
+    waits_describe(&waits, WAITS[_i].cause, "demo", true, &text, &out);
+    bytes_put_u8(&out, 0);
+    ck_assert_uint_gt(text.size, 0);
+    ck_assert_ptr_nonnull(strstr((const char *)out.data, WAITS[_i].next));
+    bytes_fini(&text);
 }
 END_TEST
 
@@ -912,6 +945,7 @@ suite_monitor(void)
     tcase_add_test(tc, per_minute_rates_start_at_the_first_reading);
     tcase_add_test(tc, a_filling_disk_names_the_queue_that_grows);
     tcase_add_test(tc, missing_consumer_growth_and_stuck_consumer_are_reported);
+    tcase_add_loop_test(tc, each_cause_of_a_wait_has_a_way_out, 0, sizeof WAITS / sizeof WAITS[0]);
     tcase_add_test(tc, rejections_are_reported_for_a_minute_with_their_most_serious_cause);
     tcase_add_loop_test(tc, a_queue_at_its_own_limit_has_one_problem_and_raises_no_alarm, 0, 3);
     tcase_add_test(tc, the_depth_history_has_peaks_and_gaps_and_is_freed_when_unused);

@@ -141,7 +141,6 @@ static const struct {
     {{.waiting = 1, .in_flight = 8}, "'holdfastctl consumer list --queue jobs'"},
     {{.waiting = 9, .is_delivery_paused = true}, "'holdfastctl queue resume jobs'"},
     {{.waiting = 9, .outage_ms = NOW}, "Fix the consumers."},
-    {{.waiting = 9, .retrying = 1, .has_key_limit = true}, "dlq move ID --queue jobs"},
     {{.waiting = 1, .dedup_ids = 99, .memory_percent = 99}, "set jobs dedup-window-secs=SECONDS'"},
 };
 

@@ -457,7 +457,7 @@ END_TEST
 
 START_TEST(all_other_pushes_round_trip)
 {
-    struct revocation revocation = {{.kind = RPC_REVOCATION}, id, REVOKED_TIMED_OUT};
+    struct revocation revocation = {{.kind = RPC_REVOCATION}, id, REVOKED_TIMED_OUT, false};
     struct drained drained = {{.kind = RPC_DRAINED}, UINT64_MAX, 0, 7};
     struct push push = {{.kind = RPC_PUSH}, .live = {1, [STATS_COLUMNS - 1] = 2}};
     struct revocation *n = push_round_trip(&revocation.rpc);
