@@ -100,13 +100,16 @@ command_plan_removal(const struct command *command, const struct queue *q, enum 
 
 /* A removal of some messages gets their share of the queue's size. */
 static struct trash_forecast
-forecast_removal(struct command *command, const struct removal *removal, uint64_t count)
+forecast_removal(struct command *command,
+                 const struct removal *removal,
+                 uint64_t count,
+                 uint64_t lag)
 {
     const struct queue_counts *all = &removal->counts;
     const double share = count >= all->messages ? 1 : (double)count / (double)all->messages;
     const uint64_t dead = count == all->messages ? all->dead : 0;
     const struct trash_arrival arrival = {
-        .counts = {count - dead, dead},
+        .counts = {count - dead + lag, dead},
         .resident_bytes = (uint64_t)(share * (double)(all->memory_bytes - all->paged_bytes)),
         .segment_bytes = (uint64_t)(share * (double)all->segment_bytes),
         .segments = (uint64_t)(share * (double)removal->segments),
@@ -144,8 +147,8 @@ describe_messages(struct command *command,
                   uint64_t count,
                   uint64_t lag)
 {
-    const struct trash_forecast f = forecast_removal(command, removal, count);
     const uint64_t unkept = min_u64(lag, removal->unkept);
+    const struct trash_forecast f = forecast_removal(command, removal, count, lag - unkept);
     if (removal->cause == TRASH_FINAL || f.lost + unkept >= count + lag) {
         bytes_printf(
             note, "the messages cannot be restored%s",

@@ -184,11 +184,13 @@ refuse_mixed_causes(struct command *command, const struct restore *r)
 
 /* A key needs no publish permission to undo its own purge or deletion. */
 static bool
-require_target(struct command *command, const struct bin_selection *bins, const char *name)
+require_target(struct command *command, struct bin_selection *bins, const char *name)
 {
     bool is_own_undo = strcmp(name, bins->sources[0]) == 0;
     SELECTED_BIN_FOREACH (bin, command, bins)
         is_own_undo &= caller_has_ordered(command, bin);
+    if (is_own_undo && command->caller != NULL)
+        bins->orderer = command->caller->number;
     return (is_own_undo || caller_require(command, ACCESS_PUBLISH, name)) &&
            ((!is_own_undo && bins->orderer == 0) || caller_require(command, ACCESS_TO_SET, name));
 }
