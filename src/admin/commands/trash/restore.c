@@ -219,7 +219,7 @@ require_creation(struct command *command, const struct queue *home)
 }
 
 static bool
-admit(struct command *command, const struct restore *r)
+admit(struct command *command, struct restore *r)
 {
     const struct state *s = command_state(command);
     const struct queue *target = state_queue_by_name(s, slice_from_text(r->target));
