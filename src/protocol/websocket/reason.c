@@ -55,6 +55,24 @@ put_denied_role(enum login_role role, struct bytes *out)
                        "subscription's dead letters (NAME.dlq), it needs the manage permission.");
 }
 
+static void
+put_invalid_command(const struct request *request, struct bytes *out)
+{
+    if (request->reply.number != 0)
+        bytes_put_text(out, "Invalid command (cmd). A connection to a queue accepts no "
+                            "two-word commands. Use holdfastctl or the admin port.");
+    else if (is_command(request, ADMIN_ADDMSG))
+        bytes_printf(out,
+                     "Invalid command. The field '%s' is unknown. The options of addmsg include "
+                     "publisherkey, dedupid, jobid, delay, deliverat and ttl.",
+                     request->admin->unknown_field);
+    else if (is_bulk(request))
+        bytes_printf(out,
+                     "Invalid command. The field '%s' is unknown, so nothing was changed. The "
+                     "options are after, publisherkey, match, attribute, reason, older and dryrun.",
+                     request->admin->unknown_field);
+}
+
 void
 reason_put(const struct request *request, struct bytes *out)
 {
@@ -74,21 +92,7 @@ reason_put(const struct request *request, struct bytes *out)
                 JSON_MEMBERS_MAX, JSON_DEPTH_MAX);
         break;
     case FAILURE_COMMAND:
-        if (reply->number != 0)
-            bytes_put_text(out, "Invalid command (cmd). A connection to a queue accepts no "
-                                "two-word commands. Use holdfastctl or the admin port.");
-        else if (is_command(request, ADMIN_ADDMSG))
-            bytes_printf(
-                out,
-                "Invalid command. The field '%s' is unknown. The options of addmsg include "
-                "publisherkey, dedupid, jobid, delay, deliverat and ttl.",
-                request->admin->unknown_field);
-        else if (is_bulk(request))
-            bytes_printf(
-                out,
-                "Invalid command. The field '%s' is unknown, so nothing was changed. The "
-                "options are after, publisherkey, match, attribute, reason, older and dryrun.",
-                request->admin->unknown_field);
+        put_invalid_command(request, out);
         break;
     case FAILURE_ACKS:
         bytes_printf(out, "%s The only other fields are publish and context.",
