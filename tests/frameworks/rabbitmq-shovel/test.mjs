@@ -93,7 +93,7 @@ test("the guide moves the definitions, and each message once and in order, throu
   const [{ fields, properties }] = messages;
   assert.deepEqual(
     [fields.exchange, fields.routingKey, properties.deliveryMode, properties.contentType, properties.headers.order],
-    ["", "orders", 2, PROPERTIES.contentType, PROPERTIES.headers.order],
+    ["move-orders", "order.paid", 2, PROPERTIES.contentType, PROPERTIES.headers.order],
   );
   target.reject(messages[0], false);
   await until(() => fixture.ctl("dlq", "list", "shop~orders").messages.length === 1);
