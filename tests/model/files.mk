@@ -12,6 +12,7 @@ tests_model_holdfast_model_SOURCES = \
 	tests/model/generator/traffic.c \
 	tests/model/spec/commands.c \
 	tests/model/spec/definitions.c \
+	tests/model/spec/deleted.c \
 	tests/model/spec/delivery.c \
 	tests/model/spec/messages.c \
 	tests/model/spec/model.c tests/model/spec/model.h \

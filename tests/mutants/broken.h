@@ -257,6 +257,7 @@ enum broken {
     /* The mutants of tests/sim/checker/checker_routing.c. */
     BROKEN_ROUTE_TWICE,
     BROKEN_ROUTE_ALTERNATE,
+    BROKEN_ROUTE_KEPT,
     BROKEN_ROUTE_UNBIND,
     BROKEN_FORWARD_SPLIT,
     BROKEN_FORWARD_INHERITED,

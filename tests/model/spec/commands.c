@@ -272,8 +272,10 @@ commands_skip_lags(void)
         if (b->to != NULL && !b->is_paused && (may_be_purging(b->to) || purges_all(b->to)))
             EACH_ARCHIVED (a)
                 if (a->topic == b->from &&
-                    (may_be_purging(b->to) || !is_answer(model.line) || !question_precedes(a)))
+                    (may_be_purging(b->to) || !is_answer(model.line) || !question_precedes(a))) {
+                    deleted_keep_lag(a, b, !may_be_purging(b->to) && !is_answer(model.line));
                     a->owed &= ~b->to->bit;
+                }
 }
 
 static void
@@ -552,8 +554,10 @@ commands_see_task_end(struct object *q, const struct observation *o)
             "a task of %s has left %u messages and reports fewer", q->name, left);
     REQUIRE(!o->is_finished || task->count >= task->count_min, "Owed",
             "a replay to %s has skipped messages", q->name);
-    if (o->task == DO_RESTORE)
+    if (o->task == DO_RESTORE) {
         trash_see_restore_end(q, o);
+        deleted_see_restore_end(q, o);
+    }
     *task = (struct task){0};
     if (task == model.awaited_task)
         commands_begin(model.line);

@@ -107,6 +107,7 @@ static void
 start_cluster(const struct line *l)
 {
     model.has_trash = line_number(l, "version", 2) >= 2;
+    model.has_bin_notes = line_number(l, "version", 3) >= 3;
     model.tracks_withdrawn_jobs = line_number(l, "version", 3) >= 3;
     model.has_small_disk = line_has(l, "disk");
     model.latency_ms = line_number(l, "latency", 0);
@@ -164,6 +165,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
     } else if (line_is(l, "credit")) {
         model.consumers[l->client].prefetch = (unsigned)line_number(l, "prefetch", 1);
     } else if (line_is(l, "upgrade")) {
+        model.has_bin_notes = true;
         model.has_trash = model.tracks_withdrawn_jobs = true;
     } else if (line_is(l, "expand")) {
         model.prefetch_max_bytes = UNLIMITED;
@@ -306,6 +308,7 @@ model_end_line(uint64_t now_ms)
     }
     trash_end_line();
     commands_skip_lags();
+    deleted_end_line();
     if (line_is(l, "wait"))
         return;
     model.request_ms = now_ms;

@@ -424,12 +424,13 @@ take_replayed(struct object *q, const struct observation *o)
 {
     struct task *replay = &q->tasks[DO_REPLAY];
     EACH_ARCHIVED (a) {
-        if (!is_source_of(a, o) || !replay->is_running || a->topic != replay->other)
+        bool is_of_replay = replay->is_running && a->topic == replay->other;
+        if (!is_source_of(a, o) || (!deleted_take_lag(a, q) && !is_of_replay))
             continue;
         struct copy *c = malloc(sizeof *c);
         *c = copy_of_archived(a, q);
         c->cause = MOVED;
-        replay->count++;
+        replay->count += is_of_replay;
         return c;
     }
     return NULL;
@@ -479,10 +480,12 @@ publish_see_occurrence(struct object *target, const struct observation *o)
         s->next_ms += s->every_ms;
     s->next_ms += is_manual ? 0 : s->every_ms;
     s->occurrence = o->publication;
-    distribute(target,
-               &(struct content){s->m, NULL, UNLIMITED, UNLIMITED, target->creator,
-                                 .occurrence = s->occurrence},
-               "", NEVER, true);
+    const struct content c = {
+        s->m, NULL, UNLIMITED, UNLIMITED, target->creator, .occurrence = s->occurrence};
+    uint32_t visited = 0;
+    distribute(target, &c, "", NEVER, true);
+    if (target->name[0] == 'x' && destinations(target, &c, "", &visited) == 0)
+        (void)deleted_keep_sent(&c, target, visited, false);
 }
 
 /* Several obligations can have one serial number. The highest rank is the most likely one. */
@@ -579,20 +582,23 @@ is_duplicate(const struct script_message *m, const struct object *target, const 
             (target->settings[DEDUP_SCOPE] != PER_KEY || id->key == m->key));
 }
 
-/* The trash keeps a persistent message that the default or a direct exchange cannot route, unless it
- * lacks the space. */
+/* The trash keeps a message for the deleted queues that would have received it. Otherwise it keeps a
+ * persistent one that the default or a direct exchange cannot route, unless it lacks the space. */
 static void
 keep_unroutable(const struct content *c, struct object *target, bool is_certain)
 {
     uint32_t visited = 0;
     bool is_default = !script_is_topic(target->name);
-    if (c->m->by != BY_AMQP091 || c->m->durability != 2 ||
-        (!is_default && (!target->exists || strcmp(target->type, "direct") != 0)) ||
-        destinations(target, c, c->m->route, &visited) != 0)
+    if (target->name[0] == 't' || destinations(target, c, c->m->route, &visited) != 0)
+        return;
+    unsigned sent = deleted_keep_sent(c, target, visited, is_certain);
+    if (sent == SENT_IS_KEPT || c->m->by != BY_AMQP091 || c->m->durability != 2 ||
+        (!is_default && (!target->exists || strcmp(target->type, "direct") != 0)))
         return;
     const struct copy unrouted = {.queue = is_default ? object_named("amq.default") : target,
                                   .content = *c};
-    bool may_miss = !is_certain || model.has_shortage || model.has_memory_limit;
+    bool may_miss =
+        !is_certain || model.has_shortage || model.has_memory_limit || sent == SENT_MAY_BE_KEPT;
     trash_owe(&unrouted, BIT_OF(BIN_UNROUTABLE) | (may_miss ? BIT_OF(BIN_NONE) : 0));
 }
 
@@ -662,6 +668,7 @@ publish_see_deletion(struct object *q)
         if (line_is(l, "publish") && a->line_ms == model.line_ms && is_published(&a->content) &&
             is_awaited[a->content.m->serial] && a->content.m->result_ms >= model.now_ms)
             a->owed &= ~q->bit;
+    deleted_see_deletion(q);
     definitions_see_deletion(q);
     for (unsigned i = first; i < end; i++) {
         struct object *target = object_named(l->words[1]);

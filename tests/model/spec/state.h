@@ -324,8 +324,9 @@ struct archived {
     uint64_t at_ms, delay_ms;
     uint32_t owed, allowed, received; /* The queues that must, may and did receive it. */
     bool is_certain;                  /* False if it may not be in the archive. */
-    uint64_t line_ms;   /* The start of the line during which the topic has accepted it. */
-    uint32_t requested; /* The queues for which an operator has asked for it with --from. */
+    uint64_t line_ms;           /* The start of the line during which the topic has accepted it. */
+    uint32_t requested;         /* The queues for which an operator has asked for it with --from. */
+    uint32_t trashed, promised; /* The queues whose bins may and must have it as part of a lag. */
 };
 
 struct consumer {
@@ -399,6 +400,7 @@ extern struct model {
     /* Until this time, a command or a revocation may end consumers and leases. */
     uint64_t disrupted_until_ms;
     bool has_trash;             /* The format version is at least 2. */
+    bool has_bin_notes;         /* The format version is at least 3. */
     bool tracks_withdrawn_jobs; /* The format version is at least 3. */
     bool has_withdrawn_job;     /* A job was replaced or cancelled in flight, in any version. */
     bool has_migrated;
@@ -667,6 +669,8 @@ void undo_create(struct object *o);
 /* Records that c leaves its queue or exchange for one of these causes, which has BIT_OF() each enum
  * bin_cause. The message must then enter the trash, unless a rule or BIN_NONE makes the removal final. */
 void trash_owe(const struct copy *c, unsigned causes);
+/* Works like trash_owe() for a publish that has found no queue. */
+void trash_owe_unroutable(const struct copy *c, bool is_certain);
 void trash_observe(const struct observation *o);
 void trash_end_line(void);
 void trash_begin_restore(const struct line *l);
@@ -675,6 +679,25 @@ void trash_see_restore_end(const struct object *q, const struct observation *o);
 void trash_end_deletion(void);
 /* Returns the source of the message in the trash that any number chooses, or NULL if it is empty. */
 const struct object *trash_source(unsigned choice);
+
+/* --- deleted.c --- */
+
+enum { SENT_IS_NOT_KEPT, SENT_MAY_BE_KEPT, SENT_IS_KEPT };
+
+/* Notes that a purge or deletion takes the entry, if it is part of the lag of the subscription b. */
+void deleted_keep_lag(struct archived *a, const struct binding *b, bool is_certain);
+/* Notes the routes and lags of a queue. Call it while the queue still has its bindings. */
+void deleted_see_deletion(struct object *q);
+void deleted_end_line(void);
+/* Owes a message that has found no queue to the bins of deleted queues. `visited` has the exchanges that
+ * it has passed. Returns one of the SENT values. */
+unsigned deleted_keep_sent(const struct content *c,
+                           const struct object *target,
+                           uint32_t visited,
+                           bool is_certain);
+/* Returns true if the running restore of q may copy the entry, which it then may not do again. */
+bool deleted_take_lag(struct archived *a, const struct object *q);
+void deleted_see_restore_end(const struct object *q, const struct observation *o);
 
 /* --- progress.c --- */
 

@@ -76,6 +76,15 @@ trash_owe(const struct copy *c, unsigned causes)
     push(&owed, t);
 }
 
+void
+trash_owe_unroutable(const struct copy *c, bool is_certain)
+{
+    struct trashed *t = calloc(1, sizeof *t);
+    *t = (struct trashed){.copy = *c,
+                          .causes = BIT_OF(BIN_UNROUTABLE) | (is_certain ? 0 : BIT_OF(BIN_NONE))};
+    push(&owed, t);
+}
+
 /* Two copies of one message can leave in one step, so the best obligation is the strictest. */
 static struct trashed **
 find_obligation(const struct observation *o)

@@ -3,6 +3,8 @@
  *   route-exact     A publish gives one copy to each queue that the model reaches, and no other.
  *   route-outcome   At the end, a confirmed message is in exactly those queues, and a refused or
  *                   unroutable one is in none.
+ *   route-kept      A deleted queue with a matching binding gets one copy in the trash, unless the
+ *                   message reaches a queue.
  *   forward-atomic  After each log entry, the chain has as many messages as its journal.
  *   forward-done    At the end, each message is once where its key leads, in the journal's order.
  *
@@ -17,6 +19,7 @@
 #include "broker/publish/publish.h"
 #include "broker/topic/fanout.h"
 #include "broker/topic/route.h"
+#include "queue/trash/definition.h"
 #include "rpc/exchange.h"
 #include "tests/sim/client/client.h"
 #include "tests/sim/segments.h"
@@ -24,6 +27,10 @@
 #include <stdio.h>
 
 #define OBJECTS (ROUTED_EXCHANGES + ROUTED_QUEUES)
+
+/* The patterns that match each key in the direct, topic and fanout exchange. */
+static const unsigned MATCHES[ROUTED_EXCHANGES][ROUTED_KEYS] = {
+    {1, 2, 4}, {1 | 8, 2 | 8 | 16, 4 | 16}, {31, 31, 31}};
 
 /* The ends are queue numbers, so a binding ends with the deletion of either. */
 struct change {
@@ -74,14 +81,14 @@ last_change(const struct state *state)
 
 /* Returns the patterns by which two objects are bound, as a mask. */
 static unsigned
-bound_patterns(const struct state *state, const struct queue *from, const struct queue *to)
+bound_patterns(const struct state *state, const struct queue *from, uint64_t to)
 {
     const struct change *all = (const void *)checker_world()->routed->changes.data;
     unsigned known = 0;
     unsigned bound = 0;
-    for (uint64_t i = last_change(state); i > 0 && to != NULL; i = all[i - 1].previous) {
+    for (uint64_t i = last_change(state); i > 0; i = all[i - 1].previous) {
         const struct change *c = &all[i - 1];
-        if (c->from != from->number || c->to != to->number)
+        if (c->from != from->number || c->to != to)
             continue;
         bound |= (unsigned)c->is_bind << c->pattern & ~known;
         known |= 1u << c->pattern;
@@ -93,15 +100,13 @@ bound_patterns(const struct state *state, const struct queue *from, const struct
 static void
 reach(const struct state *state, unsigned i, unsigned key, unsigned paths[OBJECTS])
 {
-    /* The patterns that match each key in the direct, topic and fanout exchange. */
-    static const unsigned matches[ROUTED_EXCHANGES][ROUTED_KEYS] = {
-        {1, 2, 4}, {1 | 8, 2 | 8 | 16, 4 | 16}, {31, 31, 31}};
     const struct queue *from = object_at(state, i);
     bool has_match = false;
     if (from == NULL || paths[i]++ > 0 || i >= ROUTED_EXCHANGES)
         return;
     for (unsigned to = 0; to < OBJECTS; to++) {
-        if ((bound_patterns(state, from, object_at(state, to)) & matches[i][key]) == 0)
+        const struct queue *q = object_at(state, to);
+        if (q == NULL || (bound_patterns(state, from, q->number) & MATCHES[i][key]) == 0)
             continue;
         has_match = true;
         reach(state, to, key, paths);
@@ -200,6 +205,49 @@ split_entry(struct broker *b)
     batch_slot(&b->batches, number)->is_sync = true;
 }
 
+/* Returns the number of publishes that were offered to the bins of the deleted queues ri. */
+static uint64_t
+count_kept(const struct state *state, unsigned i)
+{
+    const char name[] = {'r', (char)('0' + i), '\0'};
+    uint64_t count = 0;
+    BIN_FOREACH (bin, state)
+        if (bin->bin->cause == TRASH_UNROUTABLE && strcmp(bin->bin->source_name, name) == 0)
+            count += bin->ledger.entered;
+    return count;
+}
+
+/* Returns true if a deleted queue ri was bound to the exchange for this key. */
+static bool
+was_bound(const struct queue *exchange, unsigned i, unsigned key)
+{
+    const char name[] = {'r', (char)('0' + i), '\0'};
+    const unsigned patterns = MATCHES[name_plain_text(exchange->name)[1] - '0'][key];
+    BIN_FOREACH (bin, exchange->state)
+        if (bin_awaits_restore(bin) && strcmp(bin->bin->source_name, name) == 0 &&
+            (bound_patterns(exchange->state, exchange, bin->bin->source) & patterns) != 0)
+            return true;
+    return false;
+}
+
+static void
+check_kept(const struct broker *b,
+           const struct queue *exchange,
+           const struct expected *e,
+           const uint64_t before[ROUTED_QUEUES])
+{
+    bool is_routed = false;
+    for (unsigned i = 0; i < ROUTED_QUEUES; i++)
+        is_routed |= e->queues[i] != 0;
+    for (unsigned i = 0; i < ROUTED_QUEUES; i++) {
+        uint64_t copies = count_kept(b->state, i) - before[i];
+        bool is_owed = !is_routed && !b->is_full && was_bound(exchange, i, e->number % ROUTED_KEYS);
+        if (copies < is_owed || copies > !is_routed)
+            sim_violation(checker_world(), "route-kept: the bins of r%u get %u copies", i,
+                          (unsigned)copies);
+    }
+}
+
 WRAPPED(publish_message);
 
 struct uuid
@@ -225,6 +273,11 @@ __wrap_publish_message(struct broker *b,
             (void)__real_publish_message(b, leader_queue_use(q), tenant, &again, ret_batch);
         }
     }
+    uint64_t kept[ROUTED_QUEUES];
+    for (unsigned i = 0; i < ROUTED_QUEUES; i++)
+        kept[i] = count_kept(b->state, i);
+    if (mutant_breaks(BROKEN_ROUTE_KEPT))
+        publish->if_unroutable = UNROUTABLE_RETURN;
     struct uuid id = __real_publish_message(b, lq, tenant, publish, ret_batch);
     for (unsigned i = ROUTED_EXCHANGES; i < OBJECTS; i++) {
         const struct queue *q = object_at(b->state, i);
@@ -233,6 +286,7 @@ __wrap_publish_message(struct broker *b,
                           (unsigned)(count_in(q) - before[i]), paths[i]);
         e.queues[i - ROUTED_EXCHANGES] = paths[i] > 0 ? q->number : 0;
     }
+    check_kept(b, lq->queue, &e, kept);
     bytes_put(&checker_world()->routed->publishes, &e, sizeof e);
     return id;
 }
