@@ -15,7 +15,7 @@ struct data_files {
     struct tree tails[STORE_KINDS];
 };
 
-/* The numbers of files that a directory lacks. The trash does not count. */
+/* The numbers of files of queues and topics that a directory lacks. */
 struct missing_files {
     uint32_t segments[STORE_KINDS];
     uint64_t messages;

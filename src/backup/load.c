@@ -128,7 +128,7 @@ check_state(const struct backup_options *o, const struct loaded_backup *l)
 }
 
 void
-backup_drop_trash_segments(struct state *s)
+backup_drop_bin_segments(struct state *s)
 {
     uint8_t id[sizeof(uint64_t)];
     BIN_FOREACH (bin, s)
@@ -165,7 +165,7 @@ backup_load(const struct backup_options *o, struct loaded_backup *ret_loaded)
     if (code == EXIT_DONE)
         code = check_state(o, &l);
     if (code == EXIT_DONE) {
-        backup_drop_trash_segments(l.state);
+        backup_drop_bin_segments(l.state);
         code = backup_read_segments(o, &l);
     }
     /* If o->to is set, the caller copies some queues to a new backup file. The original

@@ -59,7 +59,7 @@ int backup_load(const struct backup_options *o, struct loaded_backup *ret_loaded
 
 /* Removes the segments of the trash from the state, because a backup omits their files. The bins
  * keep their resident messages. */
-void backup_drop_trash_segments(struct state *s);
+void backup_drop_bin_segments(struct state *s);
 
 /* Writes the state of l and its segments to the new file o->to. Returns EXIT_EXISTS if that exists,
  * and leaves no file after any other error. */

@@ -65,8 +65,9 @@ table_find(int argc, char **argv, int *ret_used)
             return c;
         }
     }
-    /* "backup list" must not write the cluster's data and secrets to a file named "list". */
-    if (has_verbs && argc > 1 && is_verb(argv[1]))
+    /* "backup list" must not write the cluster's data and secrets to a file named "list". A file can
+     * have the name "backup", although that is a verb of "data". */
+    if (has_verbs && argc > 1 && is_verb(argv[1]) && strcmp(argv[1], noun) != 0)
         alone = NULL;
     *ret_used = alone != NULL ? 1 : 0;
     return alone;

@@ -370,12 +370,13 @@ possible_loss(struct problem_text *s, const struct problem_subject *of)
                    " the publishers' records with the finished work, and publish again what "
                    "is missing. ");
     if (is_quarantine)
-        bytes_printf(
-            &s->next,
-            "The old files are in %s and may be the only copy. 'holdfastctl data check DIR' on "
-            "that directory shows their last entry. To end the problem, move it out of the "
-            "data directory when the node has caught up.",
-            loss->path);
+        bytes_printf(&s->next,
+                     "The old files are in %s and may be the only copy. 'holdfastctl data backup "
+                     "DIR FILE' on "
+                     "that directory rescues their messages (docs/operations/standby.md). To end "
+                     "the problem, move it out of the "
+                     "data directory when the node has caught up.",
+                     loss->path);
     else if (loss->path[0] != '\0')
         bytes_printf(
             &s->next,

@@ -118,7 +118,7 @@ write_backup(const struct backup_options *o, struct data_state *data, bool is_fo
                       "'holdfastctl data check' lists the lost changes\n",
                       data->failed_index);
     early_layout_convert(s);
-    backup_drop_trash_segments(s);
+    backup_drop_bin_segments(s);
     if ((omit_missing(data, is_forced) || data->failed_index != 0) && !is_forced)
         return backup_fail(o, EXIT_FAILED,
                            "%s is incomplete: use another node's disk, or back up the rest with "

@@ -4,6 +4,7 @@ import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { ctl } from "../lib/ctl.mjs";
 import { Cluster, printed, root, until } from "../lib/harness.mjs";
 import { Topics, holdfastctl } from "../lib/subscriptions.mjs";
 
@@ -49,6 +50,10 @@ test("a standby makes a backup without the leader", async () => {
   assert.equal(backup.messages, PAGED);
   assert.ok(backup.queues.some(({ archive_bytes: bytes }) => bytes > 20 * 8000));
   assert.doesNotMatch(printed("audit", "--socket", t.cluster.info.nodes[0].socket), /backup/);
+});
+
+test("a backup file can have the name of the verb of data backup", () => {
+  assert.equal(ctl(["backup", "backup", "--socket", t.cluster.info.nodes[0].socket]).status, 0);
 });
 
 test("the question lists the messages whose files are missing, by queue and topic", async () => {
