@@ -338,6 +338,8 @@ export class Admin {
     const { nodes, pools } = this.fuzzer;
     const queue = pools.name(random, command.noun === "admin" && random.chance(0.3) ? "topic" : "source");
     const fields = fromSchema({ random, pools, nodes, command, queue, schema: command.schema });
+    // A running node that loses its vote would rightly end its service.
+    if (command.noun === "cluster" && nodes.all.some((node) => node.id === Number(fields.id))) delete fields.standby;
     const transport = random.pick(["https", "https", "https", "https", "control", "control"]);
     let reply;
     if (transport === "control") {
