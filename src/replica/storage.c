@@ -362,13 +362,6 @@ storage_find_change_lack(const struct replica *r, const struct rlog_change *chan
     return lack.node != 0 ? lack : storage_find_lack(r, STORE_ARCHIVE, change->id);
 }
 
-bool
-storage_needs(const struct replica *r, uint64_t node)
-{
-    return storage_find_lack(r, STORE_ARCHIVE, node).node != 0 ||
-           storage_find_lack(r, STORE_BACKLOG, node).node != 0;
-}
-
 uint64_t
 storage_better_leader(const struct replica *r)
 {

@@ -73,10 +73,6 @@ struct storage_lack storage_find_standby_lack(const struct replica *r, uint64_t 
 struct storage_lack storage_find_change_lack(const struct replica *r,
                                              const struct rlog_change *change);
 
-/* Returns true if the given node may have the only copy of an archive or backlog
- * segment, because storage_find_lack() finds that another member may lack segments. */
-bool storage_needs(const struct replica *r, uint64_t node);
-
 /* Returns true if this node has copied every archive and backlog segment that it can
  * get from other nodes. Returns false until the archive store and the backlog store
  * have reported their status for the log entries up to `index`. */

@@ -296,6 +296,17 @@ START_TEST(another_member_replaces_a_silent_relay)
 }
 END_TEST
 
+START_TEST(a_standby_is_the_last_choice_for_a_relay)
+{
+    relay_set_standby(&nodes[2].relay, 3, true);
+    cut();
+    ck_assert_uint_eq(nodes[1].relay.peers[0].out.via, 4);
+    nodes[4].is_suspended = true;
+    run((RELAY_TIMEOUT_TICKS + 2) * RELAY_TICK_MS);
+    ck_assert_uint_eq(nodes[1].relay.peers[0].out.via, 3);
+}
+END_TEST
+
 START_TEST(a_relayed_link_ends_with_its_receiver_or_its_relay)
 {
     cut();
@@ -357,6 +368,7 @@ relay_suite(void)
     tcase_add_test(tcase, a_late_accept_does_not_reorder_frames);
     tcase_add_test(tcase, a_restarted_receiver_needs_a_new_link);
     tcase_add_test(tcase, another_member_replaces_a_silent_relay);
+    tcase_add_test(tcase, a_standby_is_the_last_choice_for_a_relay);
     tcase_add_loop_test(tcase, a_relayed_link_ends_with_its_receiver_or_its_relay, 0, 2);
     tcase_add_test(tcase, a_suspended_node_keeps_its_links);
     tcase_add_loop_test(tcase, a_refused_hello_opens_no_link, 1, 3);

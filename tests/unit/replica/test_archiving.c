@@ -276,17 +276,18 @@ END_TEST
 START_TEST(the_other_nodes_are_needed_while_one_node_lacks_segments)
 {
     uint64_t total_bytes = workers[_i].files.total_bytes;
-    ck_assert(!storage_needs(leader->replica, 1));
+    ck_assert(storage_find_lack(leader->replica, STORE_ARCHIVE, 1).node == 0);
     publish(7);
     workers[_i].files.total_bytes = 6 * BODY_BYTES;
     three_run(&t, STORAGE_STALLED_MS + 4000);
     for (int i = 0; i < NODES; i++)
-        ck_assert_int_eq(storage_needs(leader->replica, t.nodes[i].id), i != _i);
+        ck_assert_int_eq(storage_find_lack(leader->replica, STORE_ARCHIVE, t.nodes[i].id).node != 0,
+                         i != _i);
     workers[_i].files.total_bytes = total_bytes;
     three_run(&t, 20000);
     workers_assert_complete(workers);
     for (int i = 0; i < NODES; i++)
-        ck_assert(!storage_needs(leader->replica, t.nodes[i].id));
+        ck_assert(storage_find_lack(leader->replica, STORE_ARCHIVE, t.nodes[i].id).node == 0);
 }
 END_TEST
 

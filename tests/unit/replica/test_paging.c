@@ -159,15 +159,15 @@ START_TEST(a_node_is_needed_until_the_others_have_fetched_their_segments)
     three_run(&t, 500);
     request_snapshot(follower_worker);
     three_run(&t, 1000);
-    ck_assert(!storage_needs(leader->replica, leader->id));
+    ck_assert(storage_find_lack(leader->replica, STORE_BACKLOG, leader->id).node == 0);
     memfiles_clear(&follower_worker->files);
     follower_worker->files.fails_writes = true;
     worker_restart(follower_worker);
     three_run(&t, 2000);
-    ck_assert(storage_needs(leader->replica, leader->id));
+    ck_assert(storage_find_lack(leader->replica, STORE_BACKLOG, leader->id).node != 0);
     follower_worker->files.fails_writes = false;
     three_run(&t, 3000);
-    ck_assert(!storage_needs(leader->replica, leader->id));
+    ck_assert(storage_find_lack(leader->replica, STORE_BACKLOG, leader->id).node == 0);
     workers_assert_complete(workers);
 }
 END_TEST
