@@ -96,7 +96,7 @@ static bool
 would_move(const struct search *search, const struct message *m)
 {
     const struct queue *to = state_queue(search->b->state, search->bulk->move_to);
-    bool stays_dead = message_returns_dead(m);
+    bool stays_dead = to != NULL && message_returns_dead(m, to);
     bool moves = to != NULL && m->fields.durability > 0 && !m->is_damaged &&
                  (stays_dead || !job_index_is_taken(to, m));
     search->result->taken += !moves;

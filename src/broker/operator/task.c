@@ -307,12 +307,13 @@ check_capacity(const struct step *step,
     addition_add(added, message_cost_bytes(m), message_length_bytes(m));
     if (to == m->queue)
         added->size.messages = added->size.memory_bytes = 0;
-    if (message_returns_dead(m))
+    if (message_returns_dead(m, to))
         added->size.waiting = added->size.waiting_bytes = 0;
     added->ignores_delayed = step->task->kind == TASK_PROMOTE;
     enum failure code =
         admission_check_limits(step->b, leader_queue_use(to), ADMIT_OPERATOR, added);
-    if (code != FAILURE_TARGET_EXPIRES && step->task->forbids_expiry && !message_returns_dead(m) &&
+    if (code != FAILURE_TARGET_EXPIRES && step->task->forbids_expiry &&
+        !message_returns_dead(m, to) &&
         trim_may_expire(to, step->task->kind == TASK_PROMOTE ? NULL : m))
         return FAILURE_MAY_EXPIRE;
     return code == FAILURE_NONE || code == FAILURE_TARGET_EXPIRES ? code : FAILURE_TARGET_FULL;
@@ -349,7 +350,7 @@ move(struct broker *b, struct message *m, struct queue *to, struct step *step)
     log_move(step, m, to->next_order);
     delay_message_leaves(leader_queue_use(m->queue), m);
     bool is_merged = to != m->queue && !queue_id_is_free(to, &m->id);
-    bool stays_dead = message_returns_dead(m);
+    bool stays_dead = message_returns_dead(m, to);
     bool was_delayed = !stays_dead && m->ready_ms > step->timestamp_ms;
     step->merged += is_merged;
     message_redrive(b->state, m, to, to->next_order, step->timestamp_ms);
@@ -400,7 +401,7 @@ destination_of(const struct step *step, const struct message *m)
     struct queue *to = task_destination(step->b->state, step->task, m);
     if (to == NULL)
         step->task_runner->has_strays = true;
-    else if (step->task->kind != TASK_PROMOTE && !message_returns_dead(m) &&
+    else if (step->task->kind != TASK_PROMOTE && !message_returns_dead(m, to) &&
              job_index_is_taken(to, m))
         return NULL;
     return to;

@@ -121,14 +121,15 @@ is_key_gone(const struct state *s, const struct definition_part *part, struct sl
            (part->key.number == KEY_NONE || part_key_of(s, id).number != part->key.number);
 }
 
-/* Returns why a route may not be restored, or NULL. A creator whose rules are unchanged needs no check,
- * because the route would have stayed without the deletion. */
+/* Returns why a route may not be restored, or NULL. A route would have stayed without the deletion if
+ * its creator's rules are unchanged, or if it had already outlived that key. */
 static const char *
 refusal_of(struct broker *b, const struct recreation *r, const struct route *route)
 {
-    if (is_key_gone(b->state, route->part, route->creator))
+    bool had_creator = route->creator.size > 0 && route->part->key.number != KEY_NONE;
+    if (had_creator && is_key_gone(b->state, route->part, route->creator))
         return KEY_IS_GONE;
-    if (route->creator.size > 0 &&
+    if (had_creator &&
         part_key_of(b->state, route->creator).rules_crc != route->part->key.rules_crc) {
         const struct access_key *creator = authz_find_key(b, route->creator);
         if (creator == NULL || !key_allows(b->state, creator, route))

@@ -227,7 +227,7 @@ message_redrive(
         message_remove(s, m, REMOVED_MERGED);
         return;
     }
-    if (message_returns_dead(m)) {
+    if (message_returns_dead(m, to)) {
         restore_dead_letter(s, m, to, order, now_ms);
         return;
     }

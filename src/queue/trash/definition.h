@@ -17,6 +17,8 @@
 
 #include "queue/trash/trash.h"
 
+#include <string.h>
+
 struct filter_view;
 
 /* Snapshots store these numbers. */
@@ -81,12 +83,14 @@ trash_keeps_definitions(const struct state *s)
     return format_has(s->format_version, TRASH_DEFINITIONS_SINCE);
 }
 
-/* Returns true if m is in a bin, and a restore would make it a dead letter of its target. */
+/* Returns true if m is in a bin, and a restore would make it a dead letter of `to`. A dead letter that
+ * found no destination is an ordinary message in any queue but its source, as if it had been forwarded. */
 static inline bool
-message_returns_dead(const struct message *m)
+message_returns_dead(const struct message *m, const struct queue *to)
 {
-    return m->state == MESSAGE_DEAD && m->queue->bin != NULL &&
-           trash_keeps_definitions(m->queue->state);
+    const struct bin *bin = m->queue->bin;
+    return m->state == MESSAGE_DEAD && bin != NULL && trash_keeps_definitions(to->state) &&
+           (bin->cause != TRASH_UNROUTABLE || strcmp(bin->source_name, to->name) == 0);
 }
 
 /* Returns true if the bin has a definition, or some parts of one. */

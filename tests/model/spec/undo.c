@@ -37,8 +37,10 @@ undo_remember(const struct object *o)
                  !model.has_memory_limit;
     d->deleted_ms = model.now_ms;
     EACH_IN (b, model.bindings)
-        if (b->to == o)
+        if (b->to == o) {
             d->bindings[b - model.bindings] = *b;
+            d->is_kept &= b->creator == NULL || b->creator->exists; /* It has outlived its key. */
+        }
     EACH_IN (s, model.schedules)
         if (s->target == o)
             d->schedules[s - model.schedules] = *s;

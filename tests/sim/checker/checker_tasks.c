@@ -57,7 +57,9 @@ __wrap_message_redrive(
         if (queue_message(to, &m->id) != NULL)
             sim_violation(checker_world(), "one-queue: a message is in a bin and in a queue");
         uint64_t first_order = s->undo_log != NULL ? to->next_order : 0;
-        bool was_dead = m->state == MESSAGE_DEAD;
+        bool was_dead =
+            m->state == MESSAGE_DEAD && (m->queue->bin->cause != TRASH_UNROUTABLE ||
+                                         strcmp(m->queue->bin->source_name, to->name) == 0);
         bins_check_restore(checker_world(), m, to);
         __real_message_redrive(s, m, to, order, now_ms);
         bins_check_restored(checker_world(), m, to, first_order, was_dead);
