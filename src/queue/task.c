@@ -459,7 +459,8 @@ snapshot_task_get(struct state *s, struct queue *q, struct reader *r)
 uint64_t
 digest_tasks(uint64_t h, const struct queue *q)
 {
-    struct bytes all = {.version = FORMAT_VERSION_CURRENT};
+    /* A later field is mixed in only if it is used (F4 in queue/record/format_version.h). */
+    struct bytes all = {.version = TRASH_SINCE};
     if (q->tasks == NULL && q->daily_tasks.day == 0)
         return h;
     task_daily_encode(&all, &q->daily_tasks);
