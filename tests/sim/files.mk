@@ -127,7 +127,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=exchange_execute,--wrap=exchange_alternate \
 	-Wl,--wrap=admission_check,--wrap=publish_message,--wrap=forward_all \
 	-Wl,--wrap=backlog_reader_fails_at,--wrap=trash_bin_for_segment,--wrap=backlog_undo \
-	-Wl,--wrap=eviction_note \
+	-Wl,--wrap=eviction_note,--wrap=eviction_report \
 	-Wl,--wrap=rlog_report_data,--wrap=rlog_submit,--wrap=io_watch_end_read,--wrap=replica_receive \
 	-Wl,--wrap=rlog_read_unapplied -Wl,--wrap=rlog_commit_held \
 	-Wl,--wrap=pager_read_ahead,--wrap=segment_store_new,--wrap=storage_is_synced \

@@ -127,6 +127,7 @@ bins_finish(struct sim *s, const struct state *state)
 WRAPPED(trash_bin_for_segment);
 WRAPPED(backlog_undo);
 WRAPPED(eviction_note);
+WRAPPED(eviction_report);
 
 /* Under BROKEN_ADOPTED_FILE, each follower deletes the file as it does after a final removal. */
 struct queue *
@@ -162,4 +163,11 @@ __wrap_eviction_note(struct broker *b, const struct queue *bin, uint64_t count, 
         sim_violation(checker_world(), "eviction-scope: a bound takes %s from its restore",
                       bin->name);
     __real_eviction_note(b, bin, count, bound);
+}
+
+void
+__wrap_eviction_report(struct broker *b)
+{
+    if (!mutant_breaks(BROKEN_EVICTION_REPORT))
+        __real_eviction_report(b);
 }
