@@ -15,7 +15,8 @@
 uint64_t
 eviction_count_messages(const struct queue *bin)
 {
-    return bin->counts.messages + bin_lag_count(bin);
+    /* A busy topic must not make the bins of its empty subscriptions displace others. */
+    return bin->counts.messages + bin_taken_lag_count(bin);
 }
 
 static void

@@ -72,6 +72,19 @@ bin_lag_count(const struct queue *bin)
     return count;
 }
 
+uint64_t
+bin_taken_lag_count(const struct queue *bin)
+{
+    const struct bin_notes *notes = bin_notes(bin);
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < notes->lag_count; i++) {
+        const struct bin_lag *lag = notes->lags[i];
+        count += min_u64(bin_lag_size(bin->state, lag),
+                         excess_u64(lag->taken_end, lag->cursor.sequence));
+    }
+    return count;
+}
+
 static struct bin_lag *
 find_next_lag(const struct queue *bin, const struct queue *q)
 {
@@ -117,6 +130,7 @@ take_lag(struct state *s, const struct subscription *sub, enum trash_cause cause
     bool has_start = position->is_behind &&
                      (position->rewind.origin.sequence == 0 || position_is_replaying(position));
     const struct bin_lag lag = {sub->topic->number, next_unread(sub), end,
+                                min_u64(end, sub->topic->topic->end.sequence),
                                 has_start ? position->from_ms : 0};
     if (bin_lag_size(s, &lag) == 0 && (end != BIN_LAG_OPEN || !bin_can_keep_lag(sub)))
         return;
@@ -278,6 +292,7 @@ code_lag(struct record_codec c, struct bin_lag *lag)
     CODE_QUEUE_NUMBER(c, lag->topic);
     code_cursor(c, &lag->cursor);
     CODE_U64(c, lag->end);
+    CODE_U64(c, lag->taken_end);
     CODE_U64(c, lag->from_ms);
 }
 

@@ -25,6 +25,7 @@ struct bin_lag {
     uint64_t topic;       /* The topic's number. */
     struct cursor cursor; /* The next message to restore. */
     uint64_t end;         /* The sequence number after the last message, or BIN_LAG_OPEN. */
+    uint64_t taken_end;   /* Its end at the time of the purge or deletion. */
     uint64_t from_ms;     /* The messages that were accepted before this time are skipped. */
 };
 
@@ -59,6 +60,9 @@ uint64_t bin_lag_size(const struct state *s, const struct bin_lag *lag);
 
 /* Returns the total bin_lag_size() of a bin. */
 uint64_t bin_lag_count(const struct queue *bin);
+
+/* Works like bin_lag_count(), but omits the messages that a topic has got since the deletion. */
+uint64_t bin_taken_lag_count(const struct queue *bin);
 
 /* Returns the first lag of the bin that a restore can copy into q, or NULL. q must have the name of the
  * bin's source, and a subscription to the lag's topic. */

@@ -193,6 +193,18 @@ for (const [name, removal] of Object.entries({ purged: "msg purge", deleted: "su
   });
 }
 
+test("a restore says so if a part of the lag has left the archive", async () => {
+  const topic = await t.pair("trimmed", "max-messages=2");
+  await t.publish(topic, numbered(6));
+  const { undo } = await remove("msg purge trimmed");
+  await t.json(`topic set ${topic} archive-max-bytes=0 --yes`);
+  await until(async () => (await t.json(`topic show ${topic}`)).archive_bytes === 0);
+  const { code, out, err } = await t.ctl(undo);
+  assert.notEqual(code, 0);
+  assert.match(out + err, /2 of 6 messages/);
+  assert.match(out + err, /trimmed from the archive/);
+});
+
 test("the question counts the messages that cannot return", async () => {
   await t.publish(await t.pair("counted"), numbered(7));
   assert.match((await t.ctl("topic delete counted-topic --dry-run")).out, /the 7 messages in its archive cannot be/);

@@ -1,11 +1,14 @@
 /* Tests the bounds of the trash, and that its bins survive rollbacks and failovers. */
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/paging_helpers.h"
+#include "tests/unit/broker/support/routed_requests.h"
 
 #include "broker/core/internal.h"
 #include "broker/core/supported_version.h"
 #include "broker/operator/operate.h"
 #include "broker/operator/task.h"
+#include "broker/trash/bin_shares.h"
+#include "broker/trash/unroutable_report.h"
 #include "queue/events.h"
 #include "queue/message/bulk.h"
 #include "queue/trash/trash.h"
@@ -374,6 +377,57 @@ START_TEST(a_running_restore_keeps_its_bins)
 }
 END_TEST
 
+static void
+send_unroutable(const char *key, uint32_t size_bytes)
+{
+    static const uint8_t body[1000000];
+    struct transaction *t = routed_publish("", key, slice_of(body, size_bytes), slice_of(NULL, 0));
+    t->sends[0].is_kept = true;
+    world_send(&w, transaction_request_new(t, 9, slice_of(NULL, 0)));
+    tick(1);
+    (void)world_drain(&w);
+}
+
+START_TEST(unroutable_messages_are_notified_once_and_reported_for_an_hour_after_the_last)
+{
+    for (int i = 0; i < 3; i++) {
+        send_unroutable("typo", 10);
+        run_for(59 * 60000, 60000);
+        ck_assert(unroutable_is_reported(trash_bin_from(w.state, 0), w.b->clock.time_ms));
+    }
+    ck_assert_uint_eq(w.b->event_totals.added[EVENT_UNROUTABLE], 1);
+    world_fail_over(&w);
+    ck_assert(unroutable_is_reported(trash_bin_from(w.state, 0), w.b->clock.time_ms));
+    run_for(2 * 60000, 60000);
+    ck_assert(!unroutable_is_reported(trash_bin_from(w.state, 0), w.b->clock.time_ms));
+    uint64_t before = w.b->event_totals.added[EVENT_UNROUTABLE];
+    send_unroutable("typo", 10);
+    ck_assert_uint_eq(w.b->event_totals.added[EVENT_UNROUTABLE], before + 1);
+}
+END_TEST
+
+START_TEST(a_flood_leaves_space_for_other_senders_and_is_counted_exactly)
+{
+    const uint32_t size_bytes = 1000000, sent = BIN_RULE_MAX_BYTES / size_bytes;
+    for (uint32_t i = 0; i < sent; i++)
+        send_unroutable("flood", size_bytes);
+    const struct queue *bin = trash_bin_from(w.state, 0);
+    const uint64_t flooded = bin->counts.messages;
+    ck_assert_uint_le(flooded, sent * 3 / 4 + 2);
+    ck_assert_uint_ge(flooded, sent * 3 / 4 - 2);
+    ck_assert_uint_eq(bin_missed(bin), sent - flooded);
+    for (uint32_t i = 0; i < sent / 4; i++) {
+        char key[16];
+        (void)snprintf(key, sizeof key, "key-%u", i);
+        send_unroutable(key, size_bytes);
+    }
+    ck_assert_uint_gt(bin->counts.messages, flooded);
+    ck_assert_uint_le(bin->counts.messages, sent * 7 / 8 + 2);
+    ck_assert_uint_eq(bin->counts.messages + bin_missed(bin), sent + sent / 4);
+    ck_assert(bin_shares_admit(bin, UINT32_MAX, slice_from_text("flood"), size_bytes));
+}
+END_TEST
+
 Suite *
 suite_trash(void)
 {
@@ -404,6 +458,13 @@ suite_trash(void)
     tcase_add_test(evictions, the_forecast_counts_resident_messages);
     tcase_add_test(evictions, the_shortage_of_one_member_evicts_only_if_it_lasts);
     tcase_add_test(evictions, a_running_restore_keeps_its_bins);
+    TCase *unroutable = tcase_create("unroutable");
+    tcase_add_checked_fixture(unroutable, setup_current, teardown);
+    tcase_set_timeout(unroutable, 120);
+    tcase_add_test(unroutable,
+                   unroutable_messages_are_notified_once_and_reported_for_an_hour_after_the_last);
+    tcase_add_test(unroutable, a_flood_leaves_space_for_other_senders_and_is_counted_exactly);
+    suite_add_tcase(suite, unroutable);
     suite_add_tcase(suite, evictions);
     suite_add_tcase(suite, own);
     suite_add_tcase(suite, tc);
