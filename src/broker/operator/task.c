@@ -718,7 +718,9 @@ lag_step(struct broker *b, struct task_runner *task_runner)
             end_restore(b, task_runner);
         return;
     }
-    if (topic_segment_at(state_queue(b->state, lag->topic)->topic, lag->cursor.position) == NULL) {
+    const struct archive_segment *segment =
+        topic_segment_at(state_queue(b->state, lag->topic)->topic, lag->cursor.position);
+    if (segment == NULL || segment->start.sequence > lag->cursor.sequence) {
         task_runner->has_gap = true;
         batch_apply(b, NULL, true,
                     &(struct record){.type = RECORD_BIN_NOTE,
