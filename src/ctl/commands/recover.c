@@ -74,6 +74,9 @@ print_result(const struct options *o, const struct control_reply *reply)
                  "to it, and add two voters.\nRescue the later messages of the old site with "
                  "--since %.*s (docs/operations/standby.md).",
                  reply_u64(&reply->fields, "node"), (int)time.size, (const char *)time.data);
+    if (reply_u64(&reply->fields, "missing_messages") > 0)
+        bytes_put_text(&text, "\nOmit --since for the queues and topics that lack files, and for "
+                              "those topics' subscriptions.");
     ctl_reply(o, slice_of(reply->json.data, reply->json.size), slice_of(text.data, text.size));
     bytes_fini(&text);
 }
