@@ -49,13 +49,18 @@ can_continue(const struct rlog_status *leader,
 }
 
 /* Returns true if the current configuration is committed and all connected voters have
- * it. The next change must wait until then (rule SETTLED in docs/internals/raft.md). */
+ * it. The next change must wait until then (rule SETTLED in docs/internals/raft.md). The removal of
+ * a standby does not wait for a recovering voter, which may itself be waiting for that standby. */
 static bool
-has_settled(const struct rlog_status *leader, uint64_t now_index)
+has_settled(const struct rlog_status *leader, uint64_t now_index, const struct rlog_change *change)
 {
-    for (uint32_t i = 0; i < leader->peer_count; i++)
-        if (leader->peers[i].is_connected && leader->peers[i].is_voter &&
-            leader->peers[i].match_index < now_index)
+    const struct rlog_peer_status *subject = find_peer(leader, change->id);
+    bool keeps_voters = change->target == RLOG_TARGET_REMOVED &&
+                        (subject != NULL ? !subject->is_voter : change->id != leader->id);
+    for (const struct rlog_peer_status *p = leader->peers; p < leader->peers + leader->peer_count;
+         p++)
+        if (p->is_connected && p->is_voter && p->match_index < now_index &&
+            !(keeps_voters && p->is_recovering))
             return false;
     return leader->commit_index >= now_index;
 }
@@ -209,7 +214,7 @@ rlog_change_next(const struct rlog_status *leader,
                  struct rlog_members *ret_next)
 {
     *ret_next = *now;
-    if (!has_settled(leader, now_index))
+    if (!has_settled(leader, now_index, change))
         return RLOG_CHANGE_BUSY;
     struct rlog_status direct = *leader;
     for (uint32_t i = 0; i < direct.peer_count; i++)

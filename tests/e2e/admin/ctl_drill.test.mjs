@@ -195,7 +195,7 @@ test("a cluster with a stopped node is not disturbed, but can be watched", async
   assert.deepEqual(column((await watch(local(), () => {})).nodes, "id"), [1, 2]);
 });
 
-test("a standby is probed but does not lead", async (t) => {
+test("a standby is not probed and does not lead", async (t) => {
   const socket = await edited(t, (command, json) => {
     if (command === "problem list") json.problems = [];
     if (command !== "cluster members") return;
@@ -203,5 +203,5 @@ test("a standby is probed but does not lead", async (t) => {
     json.members.find(({ role }) => role === "voter").role = "standby";
   });
   const { status, transfers, nodes } = await start(socket).ended;
-  assert.deepEqual([status, transfers, column(nodes, "voter").sort()], [0, [], [false, true]]);
+  assert.deepEqual([status, transfers, column(nodes, "voter").sort()], [0, [], [true]]);
 });

@@ -1,5 +1,6 @@
 // Tests the membership commands with a standby, and that a standby serves no clients.
 import assert from "node:assert/strict";
+import { rmSync } from "node:fs";
 import { after, before, test } from "node:test";
 import { Client, until } from "../lib/harness.mjs";
 import { Sites } from "../lib/sites.mjs";
@@ -24,7 +25,7 @@ async function publisher(id) {
 }
 
 before(async () => {
-  s = await Sites.up({ set: { "drain-secs": 0 } });
+  s = await Sites.up({ set: { "drain-secs": 0, "auto-init": "yes" } });
   s.link.delayMs = 0;
   await s.add(4, 1, "--standby");
 }, SLOW);
@@ -45,12 +46,22 @@ test("a standby is not ready, refuses clients and is omitted by env and the dril
   await s.cluster.command("start", "4");
 });
 
-test("a standby keeps its role at a new address and after a removal, and passes it on", SLOW, async () => {
+test("removing an absent standby ends the wait of a voter without data", SLOW, async () => {
+  const id = (await s.leader()) === 3 ? 2 : 3;
+  for (const killed of [4, id]) await s.cluster.command("kill", String(killed));
+  rmSync(s.path(`node${id}/data`), { recursive: true });
+  await s.cluster.command("start", String(id));
+  await until(async () => /node 4 has not answered[^]*cluster remove ID/.test((await s.ctl(id, "problems")).out));
+  await s.json(1, "cluster remove 4 --yes");
+  await until(async () => (await s.json(id, "cluster status")).ready);
+  await s.cluster.command("start", "4");
+  assert.equal((await s.json(1, `cluster add 4 ${s.address(4)} --standby`)).complete, true);
+});
+
+test("a standby keeps its role at a new address, and passes it on", SLOW, async () => {
   const direct = s.address(4).replace("127.0.1.4", "127.0.0.1");
   assert.match((await s.ctl(1, `cluster add 4 ${direct}`)).err, /To give it a vote, run 'holdfastctl cluster add 4'/);
   assert.equal((await s.roles(1))[4], "standby");
-  await s.json(1, "cluster remove 4 --yes");
-  assert.equal((await s.json(1, `cluster add 4 ${direct} --standby`)).complete, true);
   await s.invite(5, 1);
   for (let run = 0; run < 2; run++) {
     await s.json(1, `cluster replace 4 5 ${s.address(5)} --yes`);

@@ -196,6 +196,18 @@ START_TEST(a_standby_gets_no_vote_while_it_lacks_a_segment)
 }
 END_TEST
 
+START_TEST(a_standby_is_removed_while_a_voter_without_data_waits_for_it)
+{
+    ck_assert_int_eq(step(RLOG_TARGET_STANDBY, 4, "four:1"), RLOG_CHANGE_STEP);
+    commit_next(4, 0);
+    leader.peers[1].match_index = 0;
+    ck_assert_int_eq(step(RLOG_TARGET_REMOVED, 4, NULL), RLOG_CHANGE_BUSY);
+    leader.peers[1].is_recovering = true;
+    ck_assert_int_eq(step(RLOG_TARGET_REMOVED, 2, NULL), RLOG_CHANGE_BUSY);
+    ck_assert_int_eq(step(RLOG_TARGET_REMOVED, 4, NULL), RLOG_CHANGE_STEP);
+}
+END_TEST
+
 START_TEST(a_voter_is_demoted_only_if_the_others_can_continue)
 {
     const struct rlog_change needed = {.target = RLOG_TARGET_STANDBY, .id = 2, .is_needed = true};
@@ -320,6 +332,7 @@ suite_change(void)
     tcase_add_test(steps, a_node_that_is_needed_stays_even_if_it_is_down);
     tcase_add_test(steps, an_addition_ends_only_when_no_member_lacks_a_segment);
     tcase_add_test(steps, a_standby_gets_no_vote_while_it_lacks_a_segment);
+    tcase_add_test(steps, a_standby_is_removed_while_a_voter_without_data_waits_for_it);
     tcase_add_test(steps, a_voter_is_demoted_only_if_the_others_can_continue);
     tcase_add_test(steps, addresses_are_checked_and_can_be_changed);
     tcase_add_test(steps, an_address_changes_only_if_the_other_voters_are_a_quorum);
