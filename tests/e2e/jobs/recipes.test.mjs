@@ -115,6 +115,13 @@ const CHECKS = {
     await reader.run("python3 changed.py rec-7");
     await eventually(() => worker.lines.length === 3);
     assert.deepEqual(worker.lines, ["rec-8", "rec-7", "rec-7"]);
+    worker.child.kill("SIGTERM");
+    await worker.closed;
+    await reader.run("holdfastctl msg purge search --yes");
+    copyFileSync(join(root, "tests/e2e/jobs/debounce.py"), join(reader.home, "debounce.py"));
+    const { lines, errors, closed } = start(t, ["python3", "debounce.py"]);
+    assert.deepEqual(await closed, [0, null], await errors);
+    assert.deepEqual(lines, ["100 of 100 records have their last version, 0 overlaps"]);
   },
 
   async "Hold a queue after a 429"(t) {
