@@ -11,6 +11,7 @@
 #include "diagnostics/declared.h"
 #include "diagnostics/forecast.h"
 #include "diagnostics/groups.h"
+#include "diagnostics/phrase.h"
 #include "diagnostics/policies.h"
 #include "diagnostics/problem_text.h"
 #include "diagnostics/ranking.h"
@@ -238,6 +239,23 @@ offer_all_problems(const struct report *r, struct ranking *ranking)
         offer_problems(ranking, &v->node_problems[i], 0, i + 1);
 }
 
+/* Appends a line for each standby that fetches files, which is no problem unless it takes long. */
+static void
+put_standby_notes(const struct report *r, struct bytes *text)
+{
+    const struct cluster_sample *c = &r->monitor->cluster;
+    for (const struct node_sample *n = c->nodes; n < c->nodes + c->node_count; n++) {
+        uint64_t backlog = n->health[HEALTH_BACKLOG_MISSING];
+        uint64_t archive = n->health[HEALTH_SEGMENTS_MISSING];
+        if (!n->is_standby || n->standby.is_complete || backlog + archive == 0)
+            continue;
+        bytes_printf(text, "\n\nnote: the standby %" PRIu64 " is fetching %s%s%s", n->id,
+                     backlog > 0 ? phrase_counted(backlog, "backlog segment").text : "",
+                     backlog > 0 && archive > 0 ? " and " : "",
+                     archive > 0 ? phrase_counted(archive, "archive segment").text : "");
+    }
+}
+
 void
 report_problems(struct report *r, const struct queue *only, struct bytes *text)
 {
@@ -259,6 +277,8 @@ report_problems(struct report *r, const struct queue *only, struct bytes *text)
         bytes_put_text(text, "no problems");
     if (text != NULL && ranking.offered > ranking.count)
         bytes_printf(text, "\n\nand %" PRIu64 " more", ranking.offered - ranking.count);
+    if (text != NULL && r->can_see_nodes)
+        put_standby_notes(r, text);
 }
 
 /* --- Nodes --- */

@@ -1,7 +1,7 @@
 /* Decides whether a standby (a member without a vote) is complete, and keeps its last complete copy.
  *
  * A node is complete as of the cluster time T if its synced log has every entry up to T, and it has
- * every archive and backlog file that this state lists, apart from the trash and the statistics.
+ * every archive and backlog file that this state lists, apart from those of bins and statistics.
  * Applying an entry keeps a node complete, because the entry contains all bytes that it adds to a
  * file. A snapshot from the leader does not, so the standby first copies its data directory:
  *

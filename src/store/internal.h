@@ -228,11 +228,11 @@ segment_of(const struct tree_node *node)
     return node == NULL ? NULL : CONTAINER_OF(node, struct stored_segment, in_segments);
 }
 
-/* Returns true unless the segment belongs to the trash or the statistics. */
+/* Returns true unless the segment belongs to a bin or the statistics. */
 static inline bool
 segment_is_needed(const struct stored_segment *s)
 {
-    return !s->listed.is_stats && !s->listed.is_trash;
+    return !s->listed.is_stats && !s->listed.is_binned;
 }
 
 /* Initializes the segment tree from the existing files. */

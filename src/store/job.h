@@ -29,8 +29,8 @@ struct listed_segment {
      * or UINT64_MAX for dead letters and statistics. If several segments are missing, the store
      * fetches the one with the earliest time first. */
     uint64_t needed_ms;
-    bool is_stats; /* True for a statistics segment. */
-    bool is_trash; /* True if a bin had the segment when it was listed. */
+    bool is_stats;  /* True for a statistics segment. */
+    bool is_binned; /* True if a bin had the segment when it was listed. */
 };
 
 struct listed_topic {
@@ -140,7 +140,7 @@ struct store_status {
      * failed. This is never set for archives, which evict files instead. */
     bool is_full;
     bool is_current; /* The value in the view to which this status refers. */
-    /* True if a needed segment is missing or lost, or is suspect. The trash and the statistics are not
+    /* True if a needed segment is missing or lost, or is suspect. Bins and statistics are not
      * needed, and neither are failed writes, because the Raft log still has their bytes. */
     bool is_missing_needed;
     bool is_verifying_needed;

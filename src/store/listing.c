@@ -207,7 +207,7 @@ backlog_listed(const struct backlog_segment *g)
                 ? UINT64_MAX
                 : g->front.ready_ms,
         .is_stats = backlog_is_stats(g),
-        .is_trash = g->queue >= BIN_FIRST_NUMBER,
+        .is_binned = g->queue >= BIN_FIRST_NUMBER,
     };
 }
 

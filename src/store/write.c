@@ -8,6 +8,8 @@
 
 #define RETRY_MS            1000
 #define GATHERED_KEEP_BYTES (2u << 20)
+#define FETCHED_BATCH_FILES 128
+#define FETCHED_FEW_FILES   8
 
 /* The consecutive bytes that one job writes to a segment. */
 struct gather {
@@ -316,10 +318,30 @@ sync_all(struct segment_store *k)
     }
 }
 
+/* Returns true if a standby should fetch more files before it syncs them together. An fsync for each
+ * small file would leave most of its link unused. */
+static bool
+postpone_fetched(struct segment_store *k)
+{
+    size_t count = 0;
+    if (!k->view.is_standby || k->sync != NULL)
+        return false;
+    LIST_FOREACH (node, &k->syncing)
+        if (++count == FETCHED_BATCH_FILES)
+            break;
+    if (count < FETCHED_BATCH_FILES && !list_is_empty(&k->prefetches))
+        return true;
+    if (count > FETCHED_FEW_FILES && k->failed_write_count == 0)
+        k->is_syncing_all = k->owes_name_sync = true;
+    return false;
+}
+
 /* Each step fsyncs only one file, so that reads and writes continue in between. */
 uint64_t
 write_sync_step(struct segment_store *k)
 {
+    if (postpone_fetched(k))
+        return STORE_NEVER;
     if (k->is_syncing_all)
         sync_all(k);
     struct list_node *node = list_pop_front(&k->syncing);

@@ -83,7 +83,7 @@ check_files(struct sim *s, const struct state *state, struct memfiles *files)
         backlog_listing_make(state, &l);
     for (const struct listed_segment *g = l.segments; g < l.segments + l.segment_count; g++) {
         const struct bytes *b = memfiles_bytes(files, g->name);
-        if (!g->is_stats && !g->is_trash &&
+        if (!g->is_stats && !g->is_binned &&
             (b->size < g->size_bytes || crc32c(0, b->data, g->size_bytes) != g->crc))
             sim_violation(s, "standby-readable: a complete copy lacks the %s file %llu-%llu",
                           store_kind_name(files->kind), (unsigned long long)g->name.queue,
@@ -124,6 +124,11 @@ sim_standby_check(struct sim *s, struct sim_node *n)
     uint64_t applied_ms = replica_state(n->replica)->timestamp_ms;
     if (copy.as_of_ms < y->promised_ms)
         sim_violation(s, "standby-keeps: the standby has lost its last complete copy");
+    const struct rlog_entry *applied =
+        sim_disk_entry(n->disk, rlog_applied(replica_rlog(n->replica)));
+    if (copy.is_complete && applied != NULL && applied->index > sim_disk_snapshot(n->disk) &&
+        !sim_disk_has_synced(n->disk, (struct log_position){applied->index, applied->term}))
+        sim_violation(s, "standby-synced: a power failure could undo a complete state");
     if (copy.is_complete)
         y->promised_ms = max_u64(y->promised_ms, applied_ms);
     if (!copy.is_complete) {

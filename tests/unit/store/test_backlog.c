@@ -558,6 +558,9 @@ START_TEST(a_distant_standby_fetches_many_chunks_in_each_round_trip)
     assert_complete(c);
     ck_assert(!c->status.is_missing_needed && !c->status.is_verifying_needed);
     ck_assert_uint_eq(c->status.fetched_bytes_total, c->status.report.file_bytes);
+    ck_assert_uint_lt(c->files.file_syncs, 30);
+    memfiles_power_cut(&c->files, 1);
+    assert_complete(c);
 }
 END_TEST
 
