@@ -3,7 +3,6 @@
 #include "rpc/encoding.h"
 
 #include "base/mem.h"
-#include "queue/jobs/withdrawn_fields.h"
 #include "rpc/api_request.h"
 #include "rpc/client_batch.h"
 #include "rpc/transaction.h"

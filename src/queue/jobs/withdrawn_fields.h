@@ -6,9 +6,6 @@
 #include "base/text/job_id.h"
 #include "queue/message/message_fields.h"
 
-/* The format version from which a withdrawn job counts as running. */
-#define WITHDRAWN_SINCE 3
-
 /* A WITHDRAWN_END record has only the first two fields. */
 struct withdrawn_fields {
     uint64_t session; /* The number of the consumer's session, or 0 for a lease. */

@@ -351,6 +351,9 @@ struct task_restore {
 
 #define TASK_AS_OF_SINCE 2
 
+/* The format version from which a withdrawn job counts as running. */
+#define WITHDRAWN_SINCE 3
+
 /* The fields of struct as_of (broker/operator/as_of.h) that a task needs after a failover. All are 0 if
  * the task has no as_of, and in format version 1. */
 struct task_as_of {

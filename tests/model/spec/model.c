@@ -121,6 +121,17 @@ start_cluster(const struct line *l)
     model.may_lack_memory = line_has(l, "memory") && !model.is_ample;
 }
 
+static void
+judge_reply(const struct line *l, const struct result *r)
+{
+    REQUIRE(!line_has(l, "--from") || strstr(r->text, "Cannot publish") == NULL, "Honest",
+            "a start in the past was rejected like a publish to a full queue");
+    if (r->status == RESULT_DONE && line_is(l, "dlq redrive") && line_has(l, "--dry-run"))
+        REQUIRE(l->words[2][0] != '#' || r->holder[0] != '\0' ||
+                    keeps_waiting_messages(object_named(line_text(l, "--queue"))),
+                "Honest", "a dry run has promised a redrive into a queue that keeps no message");
+}
+
 void
 model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
 {
@@ -150,12 +161,7 @@ model_begin_line(const struct line *l, const struct result *r, uint64_t now_ms)
          ((line_is(l, "msg purge") || line_is(l, "dlq purge")) && !line_has(l, "--dry-run") &&
           strstr(r->text, "no longer exists") != NULL)))
         commands_begin(l);
-    REQUIRE(!line_has(l, "--from") || strstr(r->text, "Cannot publish") == NULL, "Honest",
-            "a start in the past was rejected like a publish to a full queue");
-    if (r->status == RESULT_DONE && line_is(l, "dlq redrive") && line_has(l, "--dry-run"))
-        REQUIRE(l->words[2][0] != '#' || r->holder[0] != '\0' ||
-                    keeps_waiting_messages(object_named(line_text(l, "--queue"))),
-                "Honest", "a dry run has promised a redrive into a queue that keeps no message");
+    judge_reply(l, r);
     if (r->status != RESULT_DONE || line_has(l, "--dry-run"))
         return;
     if (is_answer(l))
