@@ -145,6 +145,7 @@ struct result {
     /* The queue from which a redrive returns forwarded dead letters, or empty for any other reply. */
     char holder[NAME_BYTES];
     char text[256];  /* The start of the reply or error, for people. */
+    bool has_task;   /* The reply describes a task. */
     bool is_restore; /* `migrate` has restored the queues instead of moving them. */
 };
 

@@ -126,7 +126,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=stats_block_new,--wrap=replica_accepts_commands \
 	-Wl,--wrap=exchange_execute,--wrap=exchange_alternate \
 	-Wl,--wrap=admission_check,--wrap=publish_message,--wrap=forward_all \
-	-Wl,--wrap=backlog_reader_fails_at,--wrap=trash_bin_for_segment,--wrap=backlog_undo \
+	-Wl,--wrap=backlog_reader_fails_at,--wrap=trash_bin_for_segment,--wrap=backlog_undo,--wrap=bin_edit \
 	-Wl,--wrap=eviction_note,--wrap=eviction_report \
 	-Wl,--wrap=rlog_report_data,--wrap=rlog_submit,--wrap=io_watch_end_read,--wrap=replica_receive \
 	-Wl,--wrap=rlog_read_unapplied -Wl,--wrap=rlog_commit_held \

@@ -299,7 +299,10 @@ use_trash(void)
         return;
     if (!model.has_trash && below(2) == 0)
         play_new_line("upgrade");
-    if (source == NULL)
+    /* The model cannot follow the undo of a queue that ends during the line, or the repetition of an undo
+     * whose task is running. */
+    if (source == NULL ||
+        (source->exists && (may_end_itself(source) || source->tasks[DO_RESTORE].other == source)))
         return;
     if (below(5) == 0)
         play_new_line("ctl trash delete --all --queue %s", source->name);

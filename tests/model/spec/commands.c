@@ -348,7 +348,7 @@ task_started_by(const struct line *l)
 {
     if (model.result->holder[0] != '\0')
         return &object_named(model.result->holder)->tasks[DO_RETURN];
-    if (line_is(l, "trash restore"))
+    if (line_is(l, "trash restore") && model.result->has_task)
         return &(line_has(l, "--to") ? object_named(line_text(l, "--to")) : queue_of(l))
                     ->tasks[DO_RESTORE];
     if (line_is(l, "move") || line_is(l, "msg move"))
@@ -443,7 +443,7 @@ commands_begin(const struct line *l)
         start_task(q, DO_PROMOTE, NULL);
     } else if (line_is(l, "msg promote") || line_is(l, "job reschedule")) {
         mark_pending(l, q, TO_RESCHEDULE, false);
-    } else if (line_is(l, "trash restore")) {
+    } else if (line_is(l, "trash restore") && task != NULL) {
         trash_begin_restore(l);
     } else if (line_is(l, "replay start")) {
         start_replay(l, q);

@@ -212,12 +212,13 @@ restore_dead(const struct copy *c, struct object *to)
 }
 
 static void
-restore(const struct copy *c, struct object *to)
+restore(const struct trashed *t, struct object *to)
 {
+    const struct copy *c = &t->copy;
     REQUIRE(is_restored_to(c, to), "Faithful", "message %u of %s was restored without a reason",
             c->content.m->serial, c->queue->name);
     to->used_ms = MAX_OF(to->used_ms, model.now_ms);
-    if (c->state == DEAD) {
+    if (c->state == DEAD && (to == c->queue || t->causes != BIT_OF(BIN_UNROUTABLE))) {
         restore_dead(c, to);
         return;
     }
@@ -247,7 +248,7 @@ see_exit(const struct observation *o)
     REQUIRE(*at != NULL, "Faithful", "the trash does not have message %u", o->serial);
     struct trashed *t = take(at);
     if (o->removal == LEFT_MOVED)
-        restore(&t->copy, object_named(o->target));
+        restore(t, object_named(o->target));
     else if (o->removal != LEFT_MERGED || !may_merge(&t->copy))
         check_loss(t);
     free(t);

@@ -269,6 +269,7 @@ read_counts(const struct line *l, const struct json_object *reply, struct result
 {
     static const char *const counts[] = {"purged", "redriven", "promoted"};
     bool is_deletion = strcmp(l->words[1], "delete") == 0 || strcmp(l->words[1], "unbind") == 0;
+    ret_result->has_task = json_find(reply, "task") != NULL;
     if (line_has(l, "--dry-run") ||
         (json_find(reply, "task") != NULL && json_find(reply, "ended_ms") == NULL))
         return;

@@ -12,10 +12,13 @@
  *   task-ends       No task is running at the end, and none has skipped a message, except
  *                   for a job whose id was reused. */
 #include "queue/task.h"
+#include "queue/trash/trash.h"
 #include "tests/sim/backlog.h"
 #include "tests/sim/client/client.h"
 #include "tests/sim/mutant/mutant.h"
 #include "tests/sim/segments.h"
+
+#include <string.h>
 
 static bool
 was_dead_at(const struct message *m, uint64_t at_ms)

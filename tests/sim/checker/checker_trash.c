@@ -7,6 +7,8 @@
  *                     version 3 on, a dead letter stays one.
  *   restore-complete  A finished restore has emptied the bins of its source's deletions, except
  *                     for jobs that it reports as remaining, because their ids can be in use.
+ *   undo-once         A queue that was created from a bin has the name of its source, and that bin has
+ *                     no definition any more.
  *   restore-ends      No restore is running at the end.
  *   eviction-scope    No bound takes messages from a bin that a running restore needs.
  *   eviction-report   At the end, no eviction has waited for its audit event for more than a minute. */
@@ -95,10 +97,21 @@ count_jobs(const struct queue *bin)
     return count;
 }
 
+static void
+check_undo(struct sim *s, const struct queue *bin)
+{
+    const struct queue *q = bin_restored_queue(bin);
+    if (q != NULL && (bin_has_definition(bin) || strcmp(q->name, bin->bin->source_name) != 0))
+        sim_violation(s, "undo-once: %s could create %s again", bin->name, q->name);
+}
+
 void
 bins_check_state(struct sim *s, const struct state *state)
 {
     const struct queue_task *task = newest_restore(state);
+    BIN_FOREACH (bin, state)
+        if (strcmp(bin->bin->source_name, DEEP_SPARE_QUEUE) == 0)
+            check_undo(s, bin);
     if (task == NULL || task->state != TASK_FINISHED)
         return;
     BIN_FOREACH (bin, state)
@@ -126,6 +139,7 @@ bins_finish(struct sim *s, const struct state *state)
 
 WRAPPED(trash_bin_for_segment);
 WRAPPED(backlog_undo);
+WRAPPED(bin_edit);
 WRAPPED(eviction_note);
 WRAPPED(eviction_report);
 
@@ -170,4 +184,13 @@ __wrap_eviction_report(struct broker *b)
 {
     if (!mutant_breaks(BROKEN_EVICTION_REPORT))
         __real_eviction_report(b);
+}
+
+void
+__wrap_bin_edit(struct state *s, struct queue *bin, const struct record_bin_edit *edit)
+{
+    if (s->undo_log != NULL || !mutant_breaks(BROKEN_DEFINITION_EDIT))
+        __real_bin_edit(s, bin, edit);
+    else
+        bin->bin->restored_to = edit->restored_to;
 }

@@ -7,6 +7,7 @@
 #include "broker/operator/task.h"
 #include "broker/publish/pending.h"
 #include "broker/publish/publish.h"
+#include "broker/trash/recreate.h"
 #include "broker/trash/trash_bounds.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/bulk.h"
@@ -126,6 +127,22 @@ start_promotion(struct sim *s, struct sim_node *n)
     (void)!broker_start_task(replica_broker(n->replica), queue_of(n, DEEP_QUEUE), &spec);
 }
 
+/* Creates the spare queue from its definition in the trash, if there is one, or else as a new queue. */
+static void
+create_spare_queue(struct sim *s, struct sim_node *n)
+{
+    struct broker *b = replica_broker(n->replica);
+    const struct queue *bin = trash_find_definition(b->state, slice_from_text(DEEP_SPARE_QUEUE));
+    if (bin == NULL || sim_chance(s, 250) || recreate_check(b, bin) != FAILURE_NONE) {
+        create_queue(s->deep, n, DEEP_SPARE_QUEUE);
+        return;
+    }
+    batch_pin(b);
+    if (!recreate_step(b, bin, &(struct recreation){}))
+        sim_violation(s, "undo-once: a small definition needs several steps");
+    batch_unpin(b);
+}
+
 /* Deletes some bin of the backlog's queues, or restores all bins of its source to the spare queue. */
 static void
 use_trash(struct sim *s, struct sim_node *n)
@@ -224,14 +241,16 @@ find_leased(const struct deep *d, const struct sim_node *n, uint32_t job)
 }
 
 static void
-await_cancel(struct deep *d, struct sim_node *n, uint32_t number, uint32_t replacement, uint64_t until_ms)
+await_cancel(
+    struct deep *d, struct sim_node *n, uint32_t number, uint32_t replacement, uint64_t until_ms)
 {
     d->cancel = (struct deep_cancel){number,
                                      replacement,
                                      n->id,
                                      n->incarnation,
                                      replica_lead_count(n->replica),
-                                     broker_barrier(replica_broker(n->replica)), until_ms};
+                                     broker_barrier(replica_broker(n->replica)),
+                                     until_ms};
 }
 
 /* Publishes a message that replaces a job in flight, or else a recent job. */
@@ -334,7 +353,7 @@ operate(struct sim *s, struct sim_node *n)
     if (queue_of(n, DEEP_QUEUE) == NULL)
         create_queue(d, n, DEEP_QUEUE);
     else if (d->has_spare_queue && queue_of(n, DEEP_SPARE_QUEUE) == NULL)
-        create_queue(d, n, DEEP_SPARE_QUEUE);
+        create_spare_queue(s, n);
     else if (d->has_spare_queue && sim_chance(s, 40))
         (void)!broker_delete_queue(replica_broker(n->replica), slice_from_text(DEEP_SPARE_QUEUE),
                                    &batch);
