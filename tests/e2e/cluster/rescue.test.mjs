@@ -52,10 +52,6 @@ test("a standby makes a backup without the leader", async () => {
   assert.doesNotMatch(printed("audit", "--socket", t.cluster.info.nodes[0].socket), /backup/);
 });
 
-test("a backup file can have the name of the verb of data backup", () => {
-  assert.equal(ctl(["backup", "backup", "--socket", t.cluster.info.nodes[0].socket]).status, 0);
-});
-
 test("the question lists the messages whose files are missing, by queue and topic", async () => {
   t.cluster.run("stop", String(STANDBY));
   t.node = VOTER - 1;
@@ -122,6 +118,10 @@ test("the rescue returns exactly the messages that only the old site has", async
   assert.equal(await restore("topic", "ledger-topic"), 30);
   await t.json("subscription create again --topic ledger-topic-late --from", since);
   assert.deepEqual(await idsIn("again", 30), late.topic);
+});
+
+test("a backup file can have the name of the verb of data backup", () => {
+  assert.equal(ctl(["backup", "backup", "--socket", t.cluster.info.nodes[STANDBY - 1].socket]).status, 0);
 });
 
 test("a quarantine is backed up with the files of its data directory", () => {
