@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { promisify } from "node:util";
-import { root } from "../e2e/lib/harness.mjs";
+import { printed, root, until } from "../e2e/lib/harness.mjs";
 import { codeBlocks, Fixture } from "./support.mjs";
 
 const PAGE = "docs/guides/frameworks.md";
@@ -84,6 +84,13 @@ export class StackFixture extends Fixture {
       throw new Error(`${error.message}\n${error.stdout}`);
     });
     return stdout.split("\n").filter(Boolean);
+  }
+
+  /** Waits until a reply to a temporary queue that has ended is in the trash, and checks that nothing reports it. */
+  async checkQuietLateReplies() {
+    await until(() => this.ctl("trash", "list").bins.some(({ cause }) => cause === "unroutable"), 60000);
+    for (const list of ["problems", "notifications"])
+      assert.doesNotMatch(printed(list, "--socket", this.node.socket), /unroutable/);
   }
 
   /** Kills a node, runs `action` when the others have a leader, and starts the node again. */

@@ -10,6 +10,8 @@ test("Celery retries a task, and returns results while each node is down", async
   const worker = fixture.start(t, ["venv/bin/celery", "-A", "with_celery", "worker", "-c", "1", "-l", "info"]);
   const send = async (job) => assert.deepEqual(await sender("with_celery.py")(job), [job.toUpperCase()]);
   await send("flaky");
+  await assert.rejects(send("abandoned"), /TimeoutError/);
+  await fixture.checkQuietLateReplies();
   await fixture.checkFailover(worker, "shop~celery", send);
   await worker.stop();
 });

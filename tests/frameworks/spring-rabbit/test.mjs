@@ -16,3 +16,9 @@ test("RabbitListener methods pass a job on while each node is down", async (t) =
   await application.waitFor("Started Application");
   await fixture.checkFailover(application, "shop~invoices", send);
 });
+
+test("a reply that comes after RabbitTemplate's timeout is not reported", async (t) => {
+  fixture.paste("Spring Boot with RabbitMQ", "properties", "application.properties");
+  await fixture.start(t, fixture.java("example.replies.LateReplies")).waitFor("got reply");
+  await fixture.checkQuietLateReplies();
+});
