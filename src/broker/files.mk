@@ -149,10 +149,10 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/trash/erase_schedules.c src/broker/trash/erase_schedules.h \
 	src/broker/trash/eviction.c src/broker/trash/eviction.h \
 	src/broker/trash/recreate.c src/broker/trash/recreate.h \
-	src/broker/trash/bin_shares.c src/broker/trash/bin_shares.h \
-	src/broker/trash/deleted_routes.c src/broker/trash/deleted_routes.h \
+	src/broker/publish/trash/bin_shares.c src/broker/publish/trash/bin_shares.h \
+	src/broker/publish/trash/deleted_routes.c src/broker/publish/trash/deleted_routes.h \
 	src/broker/trash/purge_bins.c src/broker/trash/purge_bins.h \
-	src/broker/trash/unroutable_report.c src/broker/trash/unroutable_report.h \
+	src/broker/publish/trash/unroutable_report.c src/broker/publish/trash/unroutable_report.h \
 	src/broker/trash/trash_bounds.c src/broker/trash/trash_bounds.h \
 	src/broker/topic/archive.h \
 	src/broker/topic/archive_trim.c src/broker/topic/archive_trim.h \

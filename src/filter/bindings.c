@@ -336,6 +336,16 @@ matches_headers(struct filter_view *view, struct slice arguments)
     return !is_any;
 }
 
+bool
+bindings_is_reply(const struct filter_view *view)
+{
+    if (!attributes_have_exchange(view->source.attributes_kind))
+        return false;
+    const struct amqp091_properties p = amqp091_block_properties(view->source.attributes);
+    return p.values[AMQP091_PROPERTY_CORRELATION_ID].size > 0 &&
+           p.values[AMQP091_PROPERTY_REPLY_TO].size == 0;
+}
+
 uint32_t
 bindings_delay_ms(struct filter_view *view)
 {

@@ -86,6 +86,9 @@ struct routing_keys bindings_keys(struct filter_view *view);
 /* Advances the cursor. Returns false at the end, or if the view has reached its work limit. */
 bool bindings_next_key(struct filter_view *view, struct routing_keys *keys);
 
+/* Returns true for a message of AMQP 0-9-1 that has a correlation id, but asks for no reply itself. */
+bool bindings_is_reply(const struct filter_view *view);
+
 /* Returns the header "x-delay" of the view's message. Returns 0 unless it is a number from 1 to
  * UINT32_MAX, or the text of one. */
 uint32_t bindings_delay_ms(struct filter_view *view);

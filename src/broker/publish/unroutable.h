@@ -1,7 +1,7 @@
 /* Keeps in the trash the publishes that reach no queue, unless their publisher is told so:
  *
  * - A message that a deleted queue would have received enters a further bin of that queue, whatever
- *   its exchange and durability (broker/trash/deleted_routes.h).
+ *   its exchange and durability (broker/publish/trash/deleted_routes.h).
  * - Any other persistent AMQP 0-9-1 message of the default exchange or a direct exchange enters a bin
  *   of that exchange. Those exchanges name their receivers, so the message is work whose queue or
  *   binding is missing. The other exchanges drop messages without a subscriber by design.

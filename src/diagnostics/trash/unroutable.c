@@ -2,7 +2,7 @@
 #include "diagnostics/unroutable.h"
 
 #include "base/text/printable.h"
-#include "broker/trash/unroutable_report.h"
+#include "broker/publish/trash/unroutable_report.h"
 #include "diagnostics/phrase.h"
 #include "queue/trash/bin_notes.h"
 #include "queue/trash/definition.h"

@@ -28,7 +28,7 @@
 struct backlog_segment;
 struct message_position;
 
-/* What one of the largest senders has in a bin (broker/trash/bin_shares.h). */
+/* What one of the largest senders has in a bin (broker/publish/trash/bin_shares.h). */
 struct bin_share {
     uint32_t user;
     uint32_t used_bytes;

@@ -1,6 +1,6 @@
 /* The index is an array in the order of the bins, which a search reads backwards. An entry only points
  * to a candidate, so the entries of vanished bins do no harm. */
-#include "broker/trash/deleted_routes.h"
+#include "broker/publish/trash/deleted_routes.h"
 
 #include "broker/core/internal.h"
 #include "filter/binding_index.h"

@@ -1,9 +1,8 @@
 /* A bin's note is renewed at most once a second, so a flood adds few records. */
-#include "broker/trash/unroutable_report.h"
+#include "broker/publish/trash/unroutable_report.h"
 
 #include "broker/core/audit.h"
 #include "broker/core/internal.h"
-#include "encoding/amqp091_block.h"
 #include "filter/bindings.h"
 #include "queue/trash/bin_notes.h"
 #include "queue/trash/ended_routes.h"
@@ -31,11 +30,7 @@ has_generated_address(struct filter_view *view)
     if (slice_begins_with(key, "amq.gen") || slice_begins_with(key, "spring.gen-") ||
         slice_begins_with(key, DIRECT_REPLY_NAME))
         return true;
-    if (!attributes_have_exchange(view->source.attributes_kind))
-        return false;
-    const struct amqp091_properties p = amqp091_block_properties(view->source.attributes);
-    return p.values[AMQP091_PROPERTY_CORRELATION_ID].size > 0 &&
-           p.values[AMQP091_PROPERTY_REPLY_TO].size == 0 && contains_uuid(key);
+    return bindings_is_reply(view) && contains_uuid(key);
 }
 
 bool

@@ -1,5 +1,5 @@
 /* A bin has counters only for its largest users. A new user replaces the smallest one. */
-#include "broker/trash/bin_shares.h"
+#include "broker/publish/trash/bin_shares.h"
 
 #include "queue/snapshot/digest.h"
 #include "queue/trash/trash.h"

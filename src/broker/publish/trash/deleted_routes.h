@@ -3,8 +3,8 @@
  *
  * Only unroutable messages get here. They can be frequent, so an index of the names in the definitions
  * spares them a visit to every bin. Leader only, and core thread only. */
-#ifndef HF_BROKER_TRASH_DELETED_ROUTES_H
-#define HF_BROKER_TRASH_DELETED_ROUTES_H
+#ifndef HF_BROKER_PUBLISH_TRASH_DELETED_ROUTES_H
+#define HF_BROKER_PUBLISH_TRASH_DELETED_ROUTES_H
 
 #include "queue/state.h"
 

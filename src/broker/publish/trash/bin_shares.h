@@ -5,8 +5,8 @@
  * quarters of the rest. A new leader counts from zero, and still leaves a part of the rest free.
  *
  * Leader only, and core thread only. */
-#ifndef HF_BROKER_TRASH_BIN_SHARES_H
-#define HF_BROKER_TRASH_BIN_SHARES_H
+#ifndef HF_BROKER_PUBLISH_TRASH_BIN_SHARES_H
+#define HF_BROKER_PUBLISH_TRASH_BIN_SHARES_H
 
 #include "queue/state.h"
 

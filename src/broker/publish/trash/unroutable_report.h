@@ -3,8 +3,8 @@
  * Both start again only after UNROUTABLE_SERIES_MS without such a message.
  *
  * Core thread only. */
-#ifndef HF_BROKER_TRASH_UNROUTABLE_REPORT_H
-#define HF_BROKER_TRASH_UNROUTABLE_REPORT_H
+#ifndef HF_BROKER_PUBLISH_TRASH_UNROUTABLE_REPORT_H
+#define HF_BROKER_PUBLISH_TRASH_UNROUTABLE_REPORT_H
 
 #include "queue/state.h"
 
