@@ -56,6 +56,7 @@ function calls() {
     ["bench", ["--yes", "--count", "20", "--publishers", "1", "--subscribers", "1", "--seconds", "5"]],
     ["help"],
     ["data check", [join(cluster.dir, "node1", "data")], EXIT.exists],
+    ["data backup", [join(cluster.dir, "node1", "data"), join(home, "from-disk")], EXIT.exists],
     ["data repair", [join(cluster.dir, "node1", "data"), "--yes"], EXIT.exists],
     [
       "data skip-record",

@@ -67,7 +67,7 @@ test("the question lists the messages whose files are missing, by queue and topi
   assert.equal(code, 2);
   assert.match(
     err,
-    /has the log up to 20\S+Z, but .*\n  queue jobs: \d+ messages in backlog\/.*\n  topic ledger-topic: 20 messages in archive\//,
+    /has the log up to 20\S+Z, but .*\n {2}queue jobs: \d+ messages in backlog\/.*\n {2}topic ledger-topic: 20 messages in archive\//,
   );
 
   const refused = await holdfastctl(["data", "backup", data(STANDBY), path("part")]);

@@ -13,6 +13,7 @@ import { adminRequest } from "./websocket.mjs";
 const STREAM_COMMANDS = [
   "backup stream",
   "backup position",
+  "cluster takeover",
   "import begin",
   "import write",
   "import finish",
