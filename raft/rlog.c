@@ -400,6 +400,17 @@ fill_peers(const struct rlog *r, struct rlog_status *s)
     }
 }
 
+/* Returns true if this node is a standby without a link to its leader. A standby never campaigns, so the
+ * Raft library would keep that leader forever. */
+static bool
+has_lost_leader(const struct rlog *r)
+{
+    if (rlog_is_leader(r) || !rlog_lacks_vote(r, r->options.id))
+        return false;
+    const struct rlog_peer *p = rlog_peer_find_const(r, rlog_known_leader(r));
+    return p == NULL || !p->is_connected;
+}
+
 void
 rlog_get_status(const struct rlog *r, struct rlog_status *ret_status)
 {
@@ -412,7 +423,7 @@ rlog_get_status(const struct rlog *r, struct rlog_status *ret_status)
         s->role = RLOG_STOPPED;
     s->id = r->options.id;
     s->term = raft_current_term(&r->raft);
-    s->leader = r->is_stopped ? 0 : rlog_known_leader(r);
+    s->leader = r->is_stopped || has_lost_leader(r) ? 0 : rlog_known_leader(r);
     s->first_index = r->log.first;
     s->last_index = r->log.last;
     s->stored_index = r->stored;

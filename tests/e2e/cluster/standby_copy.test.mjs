@@ -89,3 +89,9 @@ test("the standby deletes that copy when it is complete again", SLOW, async () =
   await until(isCurrent, 90000);
   await until(() => keptCopies().length === 0);
 });
+
+test("a standby describes itself when the first site is lost", SLOW, async () => {
+  await s.loseFirstSite();
+  await until(async () => (await s.ctl(4, "status")).out.includes("node 4: standby, complete, "));
+  assert.match((await s.ctl(4, "problems")).out, /run 'holdfastctl cluster recover' on this node/);
+});
