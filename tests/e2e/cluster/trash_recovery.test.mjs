@@ -128,10 +128,10 @@ test("a file of the trash that no node has is dropped without a problem", { time
 test("a restored bin keeps its resident messages, and counts the others as missed", async () => {
   restore(path("all"), "restored");
   await start();
-  const bins = await binsOf("mixed");
+  const [deleted] = await binsOf("deleted");
   const { moved } = await t.json("trash restore mixed --all");
-  assert.ok(moved < COUNT / 2, JSON.stringify(bins));
-  assert.equal(bins[0].messages + bins[0].missed, COUNT + 1);
+  assert.ok(moved < COUNT / 2 && deleted.messages < COUNT / 2, JSON.stringify([moved, deleted]));
+  assert.equal(deleted.messages + deleted.missed, COUNT);
   assert.equal((await t.consume("mixed", moved)).at(-1).body, "resident");
   await t.json("backup", path("again"));
 });
