@@ -48,10 +48,11 @@ struct deep_message {
     bool is_cancelled;       /* True if that delete was the cancellation or replacement of a job. */
     /* The end of the lease that a consumer has received and not yet begun to settle, or 0. */
     uint64_t running_until_ms;
-    uint64_t
-        withdrawn_until_ms; /* The end of the lease that a confirmed cancellation found, or 0. */
-    uint32_t job;           /* The number in the job id, or 0 if there is none. */
-    uint32_t replaces;      /* The message that the leader deleted to store this one, or 0. */
+    /* The end of the lease that a confirmed cancellation found, or 0, and its epoch_floor_ms. */
+    uint64_t withdrawn_until_ms;
+    uint64_t withdrawn_epoch_ms;
+    uint32_t job;      /* The number in the job id, or 0 if there is none. */
+    uint32_t replaces; /* The message that the leader deleted to store this one, or 0. */
     /* True if a client has tried to delete or purge the message, or if it can expire. */
     bool may_be_gone;
     /* True if the message was paged out to a shared segment while a consumer was idle. The
@@ -96,6 +97,7 @@ struct deep {
         uint64_t lead;
         uint64_t batch;
         uint64_t until_ms; /* The end of the job's lease, or 0. */
+        uint64_t epoch_ms; /* The leader's epoch_floor_ms. */
     } cancel;
     uint32_t rescheduling; /* The number of the job that is being read from disk, or 0. */
     uint32_t count;
@@ -126,8 +128,11 @@ struct deep_message *deep_by_id(struct sim *s, const struct uuid *id);
 /* Checks a reply that a broker sends to a connected client. */
 void deep_reported(struct sim *s, const struct sim_conn *conn, const struct api_request *reply);
 
-/* Checks that no withdrawn job keeps the leader from leasing m at now_ms. */
-void deep_check_overlap(struct sim *s, const struct message *m, uint64_t now_ms);
+/* Checks that the leader of q still waits for each withdrawn job that a consumer runs. */
+void deep_check_withdrawn(struct sim *s, const struct queue *q);
+
+/* Checks that no withdrawn job keeps the leader from leasing m. */
+void deep_check_overlap(struct sim *s, const struct message *m);
 
 /* Records that the operator starts to purge the messages with this key. */
 void deep_try_purge(struct sim *s, struct slice key);

@@ -15,6 +15,7 @@
  *
  * checker_order.c checks the order of deliveries, and checker_tasks.c checks the tasks. */
 #include "broker/core/internal.h"
+#include "queue/jobs/withdrawn.h"
 #include "queue/message/message_history.h"
 #include "rpc/error.h"
 #include "tests/sim/client/client.h"
@@ -148,8 +149,27 @@ reported_purge(struct sim *s, const struct sim_conn *conn)
     }
 }
 
+/* Returns true if a consumer runs this withdrawn job. A deposed leader cannot know that. */
+static bool
+is_running(const struct deep_message *job, const struct state *leader)
+{
+    return ((const struct broker *)leader->leader)->clock.time_ms < job->withdrawn_until_ms &&
+           job->running_until_ms == job->withdrawn_until_ms &&
+           leader->epoch_floor_ms >= job->withdrawn_epoch_ms;
+}
+
 void
-deep_check_overlap(struct sim *s, const struct message *m, uint64_t now_ms)
+deep_check_withdrawn(struct sim *s, const struct queue *q)
+{
+    for (uint32_t i = 1; i <= s->deep->count; i++) {
+        const struct deep_message *job = &s->deep->messages[i];
+        if (is_running(job, q->state) && withdrawn_find(q, 0, &job->id) == NULL)
+            sim_violation(s, "no-overlap: the leader does not wait for the withdrawn b%u", i);
+    }
+}
+
+void
+deep_check_overlap(struct sim *s, const struct message *m)
 {
     uint32_t number = get_u32(m->body->data);
     const struct deep_message *next = &s->deep->messages[number];
@@ -157,8 +177,7 @@ deep_check_overlap(struct sim *s, const struct message *m, uint64_t now_ms)
         const struct deep_message *old = &s->deep->messages[i];
         bool has_key = s->deep->key_mode == KEY_MODE_ORDERED && old->fields.key_size > 0 &&
                        next->fields.key_size > 0 && key_of(i) == key_of(number);
-        if (now_ms < old->withdrawn_until_ms && old->running_until_ms == old->withdrawn_until_ms &&
-            (old->job == next->job || has_key))
+        if (is_running(old, m->queue->state) && (old->job == next->job || has_key))
             sim_violation(s, "no-overlap: b%u starts while the withdrawn b%u is running", number,
                           i);
     }

@@ -224,7 +224,7 @@ __wrap_message_lease(struct state *s,
         topics_check_delivery(world, m);
     dispatch_check_delivery(world, m);
     if (strcmp(m->queue->name, DEEP_QUEUE) == 0 && s->undo_log != NULL)
-        deep_check_overlap(world, m, ((const struct broker *)s->leader)->clock.time_ms);
+        deep_check_overlap(world, m);
     if (strcmp(m->queue->name, DEEP_QUEUE) == 0 && deep_message_of(m)->first_ready_ms == 0)
         deep_message_of(m)->first_ready_ms = m->ready_ms;
     __real_message_lease(s, m, lease, now_ms);

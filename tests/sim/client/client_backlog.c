@@ -250,7 +250,8 @@ await_cancel(
                                      n->incarnation,
                                      replica_lead_count(n->replica),
                                      broker_barrier(replica_broker(n->replica)),
-                                     until_ms};
+                                     until_ms,
+                                     queue_of(n, DEEP_QUEUE)->state->epoch_floor_ms};
 }
 
 /* Publishes a message that replaces a job in flight, or else a recent job. */
@@ -337,6 +338,7 @@ poll_cancel(struct sim *s)
         sim_log_client(s, "b%u is cancelled", cancel->number);
         m->is_cancelled = true;
         m->withdrawn_until_ms = cancel->until_ms;
+        m->withdrawn_epoch_ms = cancel->epoch_ms;
         m->gone_us = s->now_us;
     }
     if (st != ST_AGAIN)
@@ -348,6 +350,8 @@ operate(struct sim *s, struct sim_node *n)
 {
     const struct deep *d = s->deep;
     uint64_t batch;
+    if (queue_of(n, DEEP_QUEUE) != NULL)
+        deep_check_withdrawn(s, queue_of(n, DEEP_QUEUE));
     if (d->has_dead_queue && queue_of(n, DEEP_DEAD_QUEUE) == NULL)
         create_queue(d, n, DEEP_DEAD_QUEUE);
     if (queue_of(n, DEEP_QUEUE) == NULL)
