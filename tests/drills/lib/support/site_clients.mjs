@@ -48,6 +48,7 @@ export class Clients {
       const node = net.connect({ host: "127.0.0.1", port: this.sites.url(id, listener).port, noDelay: true });
       socket.on("error", () => node.destroy()).pipe(node);
       node.on("error", () => socket.destroy()).pipe(socket);
+      socket.on("close", () => node.destroy());
       node.on("close", () => this.#connections.delete(node));
       this.#connections.set(node, id);
     });
