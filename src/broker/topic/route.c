@@ -448,7 +448,8 @@ route_check_names(const struct broker *b,
                                      : virtual_host_store_name(host, keys.key, false, buffer));
         if (q == NULL)
             continue;
-        copy.fields.delay_secs = (uint32_t)q->settings[SETTING_DELAY_SECS];
+        if (copy.uses_default_delay)
+            copy.fields.delay_secs = (uint32_t)q->settings[SETTING_DELAY_SECS];
         add_queue(&w, (struct route_destination){.queue = q});
     }
     (void)spend(&w, 0); /* The cursor also ends at the work limit. */
@@ -469,7 +470,8 @@ route_publish_names(struct broker *b, const struct tenant *tenant, struct publis
         if (route_queue(b, i) == NULL)
             continue;
         struct leader_queue *lq = leader_queue_use(route_queue(b, i));
-        publish->fields.delay_secs = (uint32_t)lq->queue->settings[SETTING_DELAY_SECS];
+        if (publish->uses_default_delay)
+            publish->fields.delay_secs = (uint32_t)lq->queue->settings[SETTING_DELAY_SECS];
         publish->body = blob_get(body);
         (void)publish_message(b, lq, tenant, publish, &batch);
         lq->used_ms = b->clock.time_ms;

@@ -85,6 +85,18 @@ test("x-opt-delivery-time delays a message on every route, and an invalid one cl
   await ch.deleteQueue("timed");
 });
 
+test("x-opt-delivery-time delays the copies for the header CC, and must end within their retention", async () => {
+  for (const queue of ["addressee", "copied"]) await ch.assertQueue(queue);
+  const send = (time) => publish(ch, "", "addressee", "", { CC: ["copied"], headers: { "x-opt-delivery-time": time } });
+  const due = Date.now() + 1300;
+  await send(due);
+  await until(() => get(ch, "copied"));
+  assert.ok(Date.now() >= due - 5);
+  ctl("queue set copied retention-secs=600");
+  await assert.rejects(send(Date.now() + 3600000));
+  assert.deepEqual([show("addressee").messages, show("copied").messages], [1, 0]);
+});
+
 test("messages arrive in the order of their due times, unchanged but for a negative x-delay", async () => {
   await declare("plain", "direct");
   await bind("plain", "plain", "k");
