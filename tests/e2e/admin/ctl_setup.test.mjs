@@ -398,7 +398,10 @@ test("renew keeps the server certificate of the manual's Certbot hook until the 
     readFileSync(join(root, "docs/operations/install.md"), "utf8"),
   );
   const script = `chgrp() { :; }; systemctl() { :; }\n${hook.replaceAll("/etc/", `${path(a)}/etc/`)}`;
-  assert.equal(spawnSync("sh", ["-ec", script], { env: { ...process.env, RENEWED_LINEAGE: path("live") } }).status, 0);
+  for (const lineage of ["live", "another-site"]) {
+    const env = { ...process.env, RENEWED_LINEAGE: path(lineage) };
+    assert.equal(spawnSync("sh", ["-ec", script.replace("NAME", "live")], { env }).status, 0);
+  }
   for (const kept of [
     own,
     issueOwn("more", "holdfast-cluster/ca"),
