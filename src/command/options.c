@@ -157,6 +157,11 @@ fail_unknown(const char *word, enum option_scope program, char *error)
     for (const struct parameter *p = OPTIONS; p < OPTIONS + OPTION_IDS; p++)
         if (is_known(p, program))
             nearest_consider(&n, slice_from_text(p->name));
+    if (dashes == 1 && size > 2 && n.best[0] == '\0')
+        return options_fail(error,
+                            "there is no option %.*s: put a name that begins with '-' after "
+                            "the options and '--'",
+                            (int)size, word);
     return options_fail(
         error, "there is no option %.*s%s%s%s: add --help to a command to list its options",
         (int)size, word, n.best[0] != '\0' ? " (--" : "", n.best, n.best[0] != '\0' ? "?)" : "");

@@ -100,6 +100,8 @@ static const struct {
     {"queue list --jsn", "there is no option --jsn (--json?): add --help to a command "
                          "to list its options"},
     {"queue list -x", "there is no option -x: add --help to a command to list its options"},
+    {"queue show -invoices",
+     "there is no option -invoices: put a name that begins with '-' after the options and '--'"},
     {"queue list --json=yes", "--json takes no value"},
     {"queue list --timeout", "--timeout needs a value: SECS"},
     {"queue list --timeout 0",
