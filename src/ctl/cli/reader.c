@@ -4,6 +4,7 @@
  * taken when the other machine has received them. */
 #include "ctl/cli/reader.h"
 
+#include "base/file.h"
 #include "base/minmax.h"
 #include "base/now.h"
 #include "client/holdfast.h"
@@ -11,9 +12,13 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <limits.h>
 #include <linux/sockios.h>
 #include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/epoll.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
@@ -24,6 +29,7 @@
 #define CHECK_MAX_NS 50'000'000
 /* After a signal, the reader has this long to take the bytes. It is below the library's grace period. */
 #define GRACE_MS     500
+#define STATUS_BYTES 65536
 
 static mode_t
 output_mode(void)
@@ -123,9 +129,60 @@ wait_for_event(const struct reader_watch *r, uint64_t timeout_ns)
         (void)epoll_wait(r->epoll_fd, &(struct epoll_event){}, 1, 0);
 }
 
-enum reader_result
-reader_hand_over(struct reader_watch *r, struct slice data, uint64_t start_timeout_ms)
+/* Returns the parent of a process, or 0 if it is unknown. */
+static pid_t
+parent_of(pid_t pid)
 {
+    char path[sizeof "/proc/-2147483648/status"];
+    struct bytes status = {0};
+    (void)snprintf(path, sizeof path, "/proc/%d/status", pid);
+    const bool is_read = file_read(path, STATUS_BYTES, &status) == ST_OK;
+    bytes_put_u8(&status, '\0');
+    const char *line = is_read ? strstr((const char *)status.data, "\nPPid:") : NULL;
+    const pid_t parent = line == NULL ? 0 : (pid_t)strtol(line + strlen("\nPPid:"), NULL, 10);
+    bytes_fini(&status);
+    return parent;
+}
+
+/* Returns true if the process has the reader's end of standard output. */
+static bool
+is_reader(const struct reader_watch *r, pid_t pid)
+{
+    char pattern[sizeof "/proc/-2147483648/fd/*"];
+    struct ucred peer;
+    struct stat output, link, file;
+    glob_t fds;
+    bool is_found = false;
+    if (!r->is_pipe)
+        return getsockopt(STDOUT_FILENO, SOL_SOCKET, SO_PEERCRED, &peer,
+                          &(socklen_t){sizeof peer}) == 0 &&
+               peer.pid == pid;
+    (void)snprintf(pattern, sizeof pattern, "/proc/%d/fd/*", pid);
+    if (fstat(STDOUT_FILENO, &output) != 0 || glob(pattern, GLOB_NOSORT, NULL, &fds) != 0)
+        return false;
+    for (size_t i = 0; i < fds.gl_pathc && !is_found; i++)
+        is_found = stat(fds.gl_pathv[i], &file) == 0 && file.st_dev == output.st_dev &&
+                   file.st_ino == output.st_ino && lstat(fds.gl_pathv[i], &link) == 0 &&
+                   (link.st_mode & S_IRUSR) != 0;
+    globfree(&fds);
+    return is_found;
+}
+
+/* Returns true if the reader has started this command, so that it can be waiting for the exit. The next
+ * program of a pipeline cannot. */
+static bool
+is_reader_an_ancestor(const struct reader_watch *r)
+{
+    for (pid_t pid = getppid(); pid > 0; pid = parent_of(pid))
+        if (is_reader(r, pid))
+            return true;
+    return false;
+}
+
+enum reader_result
+reader_hand_over(struct reader_watch *r, struct slice data, uint64_t timeout_ms)
+{
+    uint64_t pause_ms = r->has_read ? 2 * timeout_ms : timeout_ms;
     uint64_t written_ms = now_monotonic_ms();
     uint64_t stop_ms = UINT64_MAX;
     uint64_t check_ns = CHECK_MIN_NS;
@@ -142,8 +199,11 @@ reader_hand_over(struct reader_watch *r, struct slice data, uint64_t start_timeo
             stop_ms = now_ms + GRACE_MS;
         if (now_ms >= stop_ms)
             return READER_INTERRUPTED;
-        if (!r->has_read && start_timeout_ms != 0 && now_ms >= written_ms + start_timeout_ms)
-            return READER_TIMED_OUT;
+        if (pause_ms != 0 && now_ms >= written_ms + pause_ms) {
+            if (!r->has_read || is_reader_an_ancestor(r))
+                return READER_TIMED_OUT;
+            pause_ms = 0;
+        }
         const ssize_t size = unread == 0 ? write_part(r, data) : 0;
         if (size < 0 && errno != EAGAIN && errno != EINTR)
             return READER_FAILED;

@@ -14,7 +14,7 @@ struct holdfast;
 enum reader_result {
     READER_DONE,        /* The buffer is empty. */
     READER_FAILED,      /* errno has the cause, which is EPIPE if the reader has gone. */
-    READER_TIMED_OUT,   /* The reader has taken nothing before the deadline. */
+    READER_TIMED_OUT,   /* The reader has paused for too long. */
     READER_INTERRUPTED, /* See ctl/cli/interrupt.h. */
 };
 
@@ -41,8 +41,9 @@ bool reader_watch_init(struct reader_watch *r, struct holdfast *client) MUST_USE
 void reader_watch_fini(struct reader_watch *r);
 
 /* Writes data, and waits until it has left the buffer. Until has_read is set, the reader may pause
- * for only start_timeout_ms, unless that is 0. Afterwards it may be arbitrarily slow. */
+ * for only timeout_ms, unless that is 0. Afterwards it may be arbitrarily slow, unless it has started
+ * this command: it may then be waiting for the exit, and gets twice that time. */
 enum reader_result
-reader_hand_over(struct reader_watch *r, struct slice data, uint64_t start_timeout_ms) MUST_USE;
+reader_hand_over(struct reader_watch *r, struct slice data, uint64_t timeout_ms) MUST_USE;
 
 #endif

@@ -52,7 +52,7 @@ format_message(struct sub *s, const struct holdfast_message *m)
 }
 
 /* Prints s->line. With --count, a program may wait for the exit before it reads, so --timeout limits the
- * wait for the reader to start. */
+ * wait for the reader. */
 static enum reader_result
 print_line(struct sub *s)
 {
@@ -96,10 +96,9 @@ fail_output(const struct sub *s, bool is_confirmed)
     const struct options *o = s->library.o;
     const uint64_t settled = o->has_no_ack ? 0 : s->printed - s->revoked;
     const bool is_timeout = s->output == READER_TIMED_OUT;
-    const char *cause = is_timeout
-                            ? "nothing has read it within --timeout (read it while the command "
-                              "runs, or redirect it to a file)"
-                            : strerror(s->output == READER_FAILED ? s->output_errno : EPIPE);
+    const char *cause = is_timeout ? "nothing has read it in time (read it while the command runs, "
+                                     "raise --timeout, or redirect it to a file)"
+                                   : strerror(s->output == READER_FAILED ? s->output_errno : EPIPE);
     if (o->is_copy)
         return ctl_fail(o, CTL_FAILED, "standard output: %s", cause);
     return ctl_fail(o, is_timeout ? CTL_TIMEOUT : CTL_FAILED,

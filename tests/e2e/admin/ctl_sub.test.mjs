@@ -86,8 +86,15 @@ test("with --count, a reader must start within the timeout, and may then be slow
   );
   assert.match(waiting.err, /nothing has read it.* 0 messages were acknowledged/);
   assert.deepEqual([show("late").messages, show("late").unacknowledged], [3, 0]);
-  const slow = await shell("sub late --count 3 --timeout 1 | (read -r; sleep 1.3; wc -l)");
+  const slow = await shell("sub late --count 3 --timeout 1 | (read -r; sleep 2.3; wc -l)");
   assert.deepEqual([slow, show("late").messages], [{ status: 0, out: "2\n", err: "" }, 0]);
+});
+
+test("a program that reads one of three messages and then waits for the exit leaves two", async () => {
+  fill("awaited", lines(3));
+  const { status, err } = await shell("exec 3< <(sub awaited --count 3 --timeout 1); read -r <&3; wait $!");
+  assert.match(err, /nothing has read it.* 1 message was acknowledged/);
+  assert.deepEqual([status, show("awaited").messages, show("awaited").unacknowledged], [EXIT.timeout, 2, 0]);
 });
 
 test("a message in a socket stays in the queue after a close, a signal or the timeout", async () => {
