@@ -62,7 +62,7 @@ static void
 set(struct problems *p, enum problem_kind kind, enum severity severity, uint64_t since_ms)
 {
     if (severity != SEVERITY_NONE && p->severity[kind] == SEVERITY_NONE)
-        p->since_ms[kind % PROBLEM_SLOTS] = since_ms;
+        p->since[kind % PROBLEM_SLOTS].ms = since_ms & ((UINT64_C(1) << 48) - 1);
     p->severity[kind] = (uint8_t)severity;
     if (severity > p->worst)
         p->worst = (uint8_t)severity;
@@ -213,7 +213,7 @@ problems_check_node(struct problems *p,
     set(p, PROBLEM_NODE_EMPTY, warn_if(h[HEALTH_WAIT] != NODE_WAIT_NONE), now_ms);
     /* A peer can report later that the outage began before this node started. */
     uint64_t down_since_ms = excess_u64(now_ms, f->down_ms);
-    if (down_since_ms + PROBLEM_DOWN_JITTER_MS < p->since_ms[PROBLEM_NODE_DOWN % PROBLEM_SLOTS])
+    if (down_since_ms + PROBLEM_DOWN_JITTER_MS < p->since[PROBLEM_NODE_DOWN % PROBLEM_SLOTS].ms)
         p->severity[PROBLEM_NODE_DOWN] = SEVERITY_NONE;
     set(p, PROBLEM_NODE_DOWN,
         critical_if(f->is_voter && !f->is_connected && !f->has_other_history, SEVERITY_NONE),

@@ -103,23 +103,25 @@ _Static_assert(PROBLEM_KEY_EXPIRY < PROBLEM_SLOTS &&
 struct problems {
     uint8_t worst; /* An enum severity. */
     uint8_t severity[PROBLEM_KIND_COUNT];
-    uint64_t since_ms[PROBLEM_SLOTS]; /* Indexed by the kind modulo PROBLEM_SLOTS. */
+    struct [[gnu::packed]] {
+        uint64_t ms : 48;
+    } since[PROBLEM_SLOTS]; /* Indexed by the kind modulo PROBLEM_SLOTS. */
 };
-_Static_assert(sizeof(struct problems) <= 232, "every idle queue has this struct");
+_Static_assert(sizeof(struct problems) <= 224, "every idle queue has this struct");
 
 /* Updates the cluster's problems in p from a sample. A continuing problem retains its
- * since_ms. */
+ * start. */
 void problems_check_cluster(struct problems *p, const struct cluster_sample *f, uint64_t now_ms);
 
 /* Updates a node's problems in p from a sample. A continuing problem retains its
- * since_ms. now_ms is cluster time, and wall_ms is the result of sample_wall_ms(). */
+ * start. now_ms is cluster time, and wall_ms is the result of sample_wall_ms(). */
 void problems_check_node(struct problems *p,
                          const struct node_sample *f,
                          uint64_t now_ms,
                          uint64_t wall_ms);
 
 /* Updates a queue's problems in p from a sample. A continuing problem retains its
- * since_ms. */
+ * start. */
 void problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t now_ms);
 
 /* Returns the alarm that a queue raises. A limit that was set for the queue or a tenant raises none. */

@@ -208,7 +208,7 @@ put_problem(struct report *r, const struct ranked *ranked, struct bytes *text)
     const struct shown_problem shown = {
         .kind = kind,
         .severity = p->severity[kind],
-        .since_ms = p->since_ms[kind % PROBLEM_SLOTS],
+        .since_ms = p->since[kind % PROBLEM_SLOTS].ms,
         .queue = q != NULL ? q->name : NULL,
         .is_temporary = q != NULL && declared_is_temporary(q),
         .node = of.node,

@@ -338,11 +338,11 @@ START_TEST(problem_keeps_its_start_time_until_it_ends)
     struct problems p = {0};
     problems_check_cluster(&p, &two, NOW);
     problems_check_cluster(&p, &two, NOW + 1);
-    ck_assert_uint_eq(p.since_ms[PROBLEM_TWO_VOTERS], NOW);
+    ck_assert_uint_eq(p.since[PROBLEM_TWO_VOTERS].ms, NOW);
     problems_check_cluster(&p, &TWO_OF_THREE, NOW + 2);
     ck_assert_int_eq(p.worst, SEVERITY_NONE);
     problems_check_cluster(&p, &two, NOW + 3);
-    ck_assert_uint_eq(p.since_ms[PROBLEM_TWO_VOTERS], NOW + 3);
+    ck_assert_uint_eq(p.since[PROBLEM_TWO_VOTERS].ms, NOW + 3);
 }
 END_TEST
 
