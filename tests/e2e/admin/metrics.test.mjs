@@ -164,9 +164,9 @@ test("the alert rules and the dashboard use existing metrics with the correct ty
     "rate(holdfast_queue_acked_total)",
   ])
     assert.notDeepEqual(faults(expr, all), [], expr);
-  // Metrics that count failures must also have samples in a healthy cluster.
+  // Metrics that count failures must also have samples in a healthy cluster. This cluster has no standby.
   for (const [name, family] of all)
-    if (name !== "holdfast_requests_refused_total")
+    if (!["holdfast_requests_refused_total", "holdfast_standby_lag_seconds"].includes(name))
       assert.ok(family.samples.length > 0, `${name} has no sample on any node`);
 });
 
