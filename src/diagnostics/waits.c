@@ -252,12 +252,17 @@ describe_capacity(const struct queue_sample *f, struct bytes *text)
 }
 
 static void
-advise_for_key_job(const struct waits *w, const char *name, struct bytes *next)
+advise_for_key_job(const struct waits *w, const char *name, bool may_read, struct bytes *next)
 {
     const struct withdrawn_fields *job = &w->key_job->fields;
+    char id[UUID_TEXT_SIZE + 1] = "ID";
+    if (may_read)
+        uuid_format(&job->id, id);
     if (job->session == 0)
-        bytes_printf(next, "Wait until its lease ends in %s.",
-                     phrase_duration(excess_u64(job->until_ms, w->now_ms)).text);
+        bytes_printf(next,
+                     "Its lease ends in %s. To stop waiting although it may still be running, run "
+                     "'holdfastctl msg promote %s --queue %s'.",
+                     phrase_duration(excess_u64(job->until_ms, w->now_ms)).text, id, name);
     else
         bytes_printf(
             next, "If that consumer hangs, run 'holdfastctl consumer end %" PRIu64 " --queue %s'.",
@@ -283,7 +288,7 @@ waits_describe(const struct waits *w,
         bytes_printf(next, "Find it with 'holdfastctl msg search --queue %s --state %s'. ", name,
                      cause == WAIT_KEY_DELAYED ? "delayed" : "retrying");
     if (cause == WAIT_KEY_WITHDRAWN)
-        advise_for_key_job(w, name, next);
+        advise_for_key_job(w, name, may_read, next);
     else if (cause == WAIT_CAPACITY && w->sample->slowest_age_ms >= PROBLEM_STUCK_MS)
         advise(next,
                "Look for stuck consumers with 'holdfastctl consumer list --queue NAME' before you "

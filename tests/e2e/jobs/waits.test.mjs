@@ -6,6 +6,7 @@ import { after, before, test } from "node:test";
 import rhea from "rhea";
 import { Connection } from "../lib/amqp.mjs";
 import { root, until } from "../lib/harness.mjs";
+import { HttpConnection, sqsRequest } from "../lib/sqs_smq.mjs";
 import { Topics } from "../lib/subscriptions.mjs";
 
 /** tests/unit/diagnostics/test_monitor.c has these causes, which need a fault, a shortage or a second cluster. */
@@ -141,3 +142,19 @@ for (const [name, create] of Object.entries(CAUSES)) {
     for (const client of clients.splice(0)) await client.drop();
   });
 }
+
+test("an operator frees a key from the lease of a withdrawn job", async () => {
+  const { nodes, access_key } = t.cluster.info;
+  const lease = { QueueUrl: "http://localhost/0/leased", VisibilityTimeout: 43200 };
+  await t.json("queue create leased key-mode=ordered");
+  const { id } = await t.json("pub leased first --key k --job-id a");
+  await t.json("pub leased next --key k");
+  await HttpConnection.once(nodes[0].sqs, sqsRequest(access_key, "ReceiveMessage", lease));
+  await t.json("job cancel leased a --in-flight");
+  const client = await consumer("leased");
+  const [{ cause, next }] = (await t.json("queue explain leased")).waits;
+  assert.equal(cause, "key-withdrawn-job");
+  await delivers(client)(next);
+  await t.refused(4, /no pending message/, `msg promote leased ${id}`);
+  await client.drop();
+});

@@ -11,9 +11,11 @@
 #include "base/text/plural.h"
 #include "base/text/printable.h"
 #include "broker/backlog/scan.h"
+#include "broker/core/audit.h"
 #include "broker/core/internal.h"
 #include "broker/core/message_history.h"
 #include "broker/core/work.h"
+#include "broker/delivery/withdrawn_jobs.h"
 #include "queue/message/bulk.h"
 #include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
@@ -336,6 +338,26 @@ command_put_hold(struct command *command, struct json_writer *w, const struct qu
                  command_time(until_ms).text, q->name);
 }
 
+/* A lease has no consumer to end, and the messages that wait for its key need not be successors. */
+static void
+end_withdrawn_lease(struct command *command, const struct queue *q, const struct uuid *id)
+{
+    struct broker *b = command_broker(command);
+    batch_pin(b);
+    withdrawn_jobs_end(b, leader_queue_use(q), withdrawn_find(q, 0, id));
+    audit_message(b, q, EVENT_PROMOTE, id);
+    batch_unpin(b);
+    struct json_writer w = command_begin_json(command);
+    json_put_string(&w, "queue", q->name);
+    json_put_string(&w, "id", command->args[0]);
+    json_put_u64(&w, "promoted", 0);
+    bytes_printf(&command->text, "the withdrawn message %s of queue %s no longer counts as running",
+                 command->args[0], q->name);
+    command_put_hold(command, &w, q);
+    json_object_end(&w);
+    command_reply(command);
+}
+
 /* A message that is ready or in flight is not an error, because its delay can end at any moment. */
 static void
 promote_one(struct command *command, const struct queue *q)
@@ -353,6 +375,10 @@ promote_one(struct command *command, const struct queue *q)
     if (!command_has_scanned(command, scan_find(b, q, &id, FIND_LIVE | FIND_PAGE_IN, &m),
                              command_run))
         return;
+    if (m == NULL && withdrawn_find(q, 0, &id) != NULL) {
+        end_withdrawn_lease(command, q, &id);
+        return;
+    }
     if (m == NULL) {
         command_fail(command, EXIT_NOT_FOUND,
                      "there is no pending message %s in queue %s: see 'msg history'",
