@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "broker/tenant/access.h"
 #include "queue/fence.h"
+#include "queue/jobs/withdrawn.h"
 #include "queue/tenant/access.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
@@ -54,12 +55,13 @@ put_links(struct json_writer *w, const struct command *command, const struct que
 static void
 put_members(struct json_writer *w, const struct command *command, const struct fence_group *group)
 {
-    uint64_t in_flight = 0;
+    uint64_t in_flight = 0, withdrawn = 0;
     bool is_settled = true;
     json_array_begin(w, "members");
     for (uint32_t i = 0; i < group->count; i++) {
         const struct queue *q = group->members[i];
         in_flight += q->counts.in_flight;
+        withdrawn += q->withdrawn == NULL ? 0 : q->withdrawn->by_session.count;
         is_settled = is_settled && queue_is_frozen(q) && fence_is_settled(q);
         json_object_begin(w, NULL);
         json_put_string(w, "name", q->name);
@@ -70,6 +72,7 @@ put_members(struct json_writer *w, const struct command *command, const struct f
     }
     json_array_end(w);
     json_put_u64(w, "in_flight", in_flight);
+    json_put_u64(w, "withdrawn", withdrawn);
     json_put_bool(w, "settled", is_settled);
 }
 

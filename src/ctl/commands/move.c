@@ -66,6 +66,7 @@ struct fence_status {
     char move[ID_BYTES];
     char target[ID_BYTES];
     uint64_t in_flight;
+    uint64_t withdrawn; /* The replaced or cancelled jobs that may still be running. */
     bool is_settled;
     struct links links; /* The links of the queue or topic that the request named. */
     struct member *members;
@@ -228,6 +229,7 @@ fence(struct move *m,
             !read_members(reply_array(&reply.fields, "members"), s))
             code = ctl_fail(m->o, CTL_FAILED, "cannot parse the node's reply");
         s->in_flight = reply_u64(&reply.fields, "in_flight");
+        s->withdrawn = reply_u64(&reply.fields, "withdrawn");
         s->is_settled = reply_bool(&reply.fields, "settled");
         bytes_put_slice(&s->keys, reply_array(&reply.fields, "keys"));
     }
@@ -262,17 +264,22 @@ drain_and_close(struct move *m)
     uint64_t secs = m->o->given[OPTION_DRAIN] ? m->o->drain_secs : DEFAULT_DRAIN_SECS;
     uint64_t until_ms = now_monotonic_ms() + 1000 * secs;
     enum ctl_exit code = CTL_DONE;
-    if (m->status.in_flight > 0)
+    uint64_t running = m->status.in_flight + m->status.withdrawn;
+    if (running > 0)
         ctl_note(m->o, "waiting up to %llu s for %llu message%s in flight",
-                 (unsigned long long)secs, (unsigned long long)m->status.in_flight,
-                 plural(m->status.in_flight));
-    while (code == CTL_DONE && m->status.in_flight > 0 && now_monotonic_ms() < until_ms)
+                 (unsigned long long)secs, (unsigned long long)running, plural(running));
+    while (code == CTL_DONE && m->status.in_flight + m->status.withdrawn > 0 &&
+           now_monotonic_ms() < until_ms)
         code = poll_status(m);
     if (code != CTL_DONE)
         return code;
     if (m->status.in_flight > 0)
         ctl_note(m->o, "the target will redeliver the %llu message%s still in flight",
                  (unsigned long long)m->status.in_flight, plural(m->status.in_flight));
+    if (m->status.withdrawn > 0)
+        ctl_note(m->o,
+                 "the target does not wait for %llu withdrawn job%s that may still be running",
+                 (unsigned long long)m->status.withdrawn, plural(m->status.withdrawn));
     code = step(m, "closed");
     if (code == CTL_REFUSED && step(m, "none") == CTL_DONE)
         ctl_note(m->o, "the move is aborted, and delivery continues");

@@ -224,6 +224,22 @@ test("an abort reopens the queue with its messages, but is rejected after the co
   assert.equal(outcome(await sqs(target, "SendMessage", "other", { MessageBody: "x" })), "200");
 });
 
+test("a move waits for a withdrawn job like for a message in flight, and leaves it behind", async () => {
+  source.ctl(1, "queue", "create", "withdrawn");
+  source.ctl(1, "pub", "withdrawn", "old", "--job-id", "a");
+  await sqs(source, "ReceiveMessage", "withdrawn", { VisibilityTimeout: 600 });
+  source.ctl(1, "pub", "withdrawn", "new", "--job-id", "a", "--replace");
+  const moved = ctl("queue", "move", "withdrawn", "--to", "new", "--yes", "--drain", "1");
+  succeeds(moved);
+  assert.match(moved.stderr, /waiting up to 1 s for 1 message in flight\n.*does not wait for 1 withdrawn job/);
+  assert.doesNotMatch(moved.stderr, /redeliver/);
+  const { Messages } = JSON.parse((await sqs(target, "ReceiveMessage", "withdrawn", { MaxNumberOfMessages: 9 })).text);
+  assert.deepEqual(
+    Messages.map(({ Body }) => Body),
+    ["new"],
+  );
+});
+
 test("a moved queue keeps its delivery rates", async () => {
   source.ctl(1, "queue", "create", "limited");
   for (const MessageGroupId of "aabc")
