@@ -461,3 +461,37 @@ describe("a search", () => {
     await tab.switchKey(cluster.info.access_key);
   });
 });
+
+describe("a wait", () => {
+  it("ends when a held queue is resumed", async () => {
+    const queue = newQueue("snoozing");
+    await queue.publish(2);
+    const consumer = await queue.client("subscriber", { capacity: 1, extended: true });
+    await consumer.ask({ id: (await consumer.message()).id, ack: 0, snooze: 3600, hold: true });
+    await tab.visit("queues", /snoozing ?Held/);
+    await tab.examineIfFull("held-queues");
+    await tab.visit("queue/snoozing", "A snooze holds this queue until");
+    await tab.examineIfFull("held-queue");
+    await tab.click("Resume");
+    assert.equal((await consumer.message()).body, "message 1");
+    await tab.button("Resume").waitFor({ state: "hidden" });
+    await consumer.drop();
+  });
+
+  it("ends when a successor is started anyway", async () => {
+    const queue = newQueue("debounced");
+    ctl("pub", "debounced", "old", "--job-id", "record");
+    const consumer = await queue.client("subscriber", { capacity: 2, extended: true, settleswithdrawn: true });
+    await consumer.message();
+    ctl("pub", "debounced", "new", "--job-id", "record", "--replace");
+    await tab.visit("queue/debounced", "Find a job");
+    await tab.click("Find a job");
+    await tab.fill({ "Job id": "record" });
+    await tab.answer("Find");
+    await tab.sees(/waits for the replaced or cancelled job with its id, which consumer \d+ may still be running/);
+    await tab.examineIfFull("successor");
+    await tab.click("Start anyway");
+    assert.equal((await consumer.message()).body, "new");
+    await consumer.drop();
+  });
+});
