@@ -1,8 +1,20 @@
 /* Words the question of `cluster recover`. */
 #include "backup/recovery_plan.h"
 
+#include "base/minmax.h"
 #include "base/text/calendar.h"
 #include "store/disk/complete_dir.h"
+
+/* A deposed leader steps down within this many election timeouts. Until then, its uncommitted
+ * entries can be later than the messages that its successor confirms. */
+#define DEPOSED_TIMEOUTS 3
+
+void
+recovery_plan_estimate(struct recovery_point *point, uint64_t commit, uint64_t election_ms)
+{
+    point->complete_ms =
+        excess_u64(point->time_ms, commit < point->index ? DEPOSED_TIMEOUTS * election_ms : 0);
+}
 
 /* Names the newest complete copy that a standby has kept in `dir`, if there is one. */
 static void
@@ -31,7 +43,7 @@ recovery_plan_describe(struct recovery_plan *plan,
         plan->missing = data_files_list_missing(files, s, &lines);
     bytes_printf(out, lines.size == 0 ? "This %s is complete as of " : "This %s has the log up to ",
                  subject);
-    calendar_put(out, plan->point.time_ms);
+    calendar_put(out, plan->point.complete_ms);
     if (lines.size == 0) {
         bytes_put_text(out, ". ");
     } else {
@@ -47,11 +59,11 @@ void
 recovery_plan_put_json(const struct recovery_plan *plan, struct json_writer *w)
 {
     struct bytes time = {};
-    calendar_put(&time, plan->point.time_ms);
+    calendar_put(&time, plan->point.complete_ms);
     bytes_put_u8(&time, 0);
     json_put_u64(w, "last_index", plan->point.index);
     json_put_string(w, "complete_as_of", (const char *)time.data);
-    json_put_u64(w, "complete_as_of_ms", plan->point.time_ms);
+    json_put_u64(w, "complete_as_of_ms", plan->point.complete_ms);
     json_put_u64(w, "missing_segments", plan->missing.segments[STORE_BACKLOG]);
     json_put_u64(w, "missing_archive_segments", plan->missing.segments[STORE_ARCHIVE]);
     json_put_u64(w, "missing_messages", plan->missing.messages);

@@ -90,7 +90,7 @@ record_loss(const struct recovery *r)
                  "'cluster recover' made this node the only member, with the log entries up to "
                  "%" PRIu64 " and the changes up to ",
                  r->last_index);
-    calendar_put(&reason, r->plan.point.time_ms);
+    calendar_put(&reason, r->plan.point.complete_ms);
     bytes_put_text(&reason,
                    ". Later changes are only in the old data directories of the other nodes, "
                    "from which 'holdfastctl data backup' and 'holdfastctl queue restore --since' "
@@ -204,14 +204,20 @@ print_done(uint64_t id)
                  (unsigned long long)id);
 }
 
-/* Fills in the plan and the question. The directory must not be open. */
+/* Opens the directory, and fills in the plan and the question. */
 static enum status
-make_plan(struct recovery *r, struct disk_error *error)
+open_with_plan(struct recovery *r, struct disk_error *error)
 {
     struct data_state data;
     enum status st = data_state_load(&data, &r->options, error);
+    disk_entries_close(data.entries); /* This releases the lock. */
+    data.entries = nullptr;
+    if (st == ST_OK)
+        st = disk_open(&r->options, &r->disk, error);
     if (st == ST_OK) {
         r->plan.point = recovery_point_of(data.state);
+        recovery_plan_estimate(&r->plan.point, disk_rlog(r->disk)->found.commit,
+                               r->config->election_ms);
         recovery_plan_describe(&r->plan, &data.files, data.state, "node", &r->question);
     }
     data_state_fini(&data);
@@ -300,9 +306,7 @@ recover(const struct data_options *o)
     identify_user(&r);
     if (!config_user_enter(c, c->data_dir, false))
         return EXIT_FAILED;
-    enum status st = make_plan(&r, &error);
-    if (st == ST_OK)
-        st = disk_open(&r.options, &r.disk, &error);
+    enum status st = open_with_plan(&r, &error);
     int code = st == ST_OK ? advance(o, &r) : data_fail(st, &error);
     if (st == ST_OK && close_log(&r) != ST_OK && code == EXIT_DONE) {
         (void)fprintf(stderr, "holdfastd: could not finish writing to %s\n", c->data_dir);

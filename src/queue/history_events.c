@@ -12,7 +12,7 @@ struct recovery_point
 recovery_point_of(const struct state *s)
 {
     return (struct recovery_point){s->applied, s->timestamp_ms, s->time_offset.ms,
-                                   s->format_version};
+                                   s->format_version, s->timestamp_ms};
 }
 
 void
@@ -71,7 +71,7 @@ history_put_recovery(struct bytes *entry,
     entry_set_sync(entry);
     if (is_known(EVENT_CLUSTER_RECOVER, point->format_version)) {
         bytes_printf(&details, "\"node\":%" PRIu64 ",\"index\":%" PRIu64 ",\"as_of_ms\":%" PRIu64,
-                     node, point->index, point->time_ms);
+                     node, point->index, point->complete_ms);
         add_event(entry, event, wall_ms, &details);
     }
     event.action = EVENT_MEMBER_REMOVE;

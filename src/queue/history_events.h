@@ -13,6 +13,7 @@ struct recovery_point {
     uint64_t time_ms; /* The cluster time of the last change. */
     uint64_t time_offset_ms;
     uint32_t format_version;
+    uint64_t complete_ms; /* The log has every change that was confirmed before this time. */
 };
 
 /* Returns the point of the last entry that s has applied. */

@@ -56,20 +56,24 @@ check_node(struct command *command, const struct rlog_status *log)
     return false;
 }
 
-/* The recovery commits the entries that are not applied yet, so the point is the end of the log. */
+/* The recovery commits the entries that are not applied yet, so the point is the end of the log.
+ * They may be those of a deposed leader, so only the applied ones prove that nothing is missing. */
 static struct recovery_point
 find_point(const struct command *command, const struct rlog_status *log)
 {
+    const struct node *n = command->node;
     struct recovery_point point = recovery_point_of(command_state(command));
     struct rlog_entry entry = {.type = RLOG_CHANGE};
     point.index = log->last_index;
     for (uint64_t i = log->last_index; i > log->applied_index && entry.type != RLOG_COMMAND; i--) {
-        if (!rlog_read_unapplied(replica_rlog(command->node->replica), i, &entry))
+        if (!rlog_read_unapplied(replica_rlog(n->replica), i, &entry))
             break; /* The node stops. */
         if (entry.type == RLOG_COMMAND)
             recovery_point_advance(&point, rlog_payload(&entry));
         blob_put(entry.blob);
     }
+    if (n->startup.is_replaying || point.complete_ms == 0)
+        recovery_plan_estimate(&point, disk_rlog(n->disk)->found.commit, n->config->election_ms);
     return point;
 }
 

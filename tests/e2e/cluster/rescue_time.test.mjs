@@ -1,0 +1,63 @@
+// Tests that the time of a failover is that of a committed change. A deposed leader's later entries can reach the standby
+// after another leader has confirmed messages, which a rescue from that later time would skip.
+import assert from "node:assert/strict";
+import { cpSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { Cluster, until } from "../lib/harness.mjs";
+import { Topics, holdfastctl } from "../lib/subscriptions.mjs";
+
+const STANDBY = 4;
+const t = new Topics();
+const path = (name) => join(t.cluster.dir, `node${STANDBY}`, name);
+let publishedMs;
+
+const assertEarlier = ({ complete_as_of_ms: ms }) => assert.ok(ms < publishedMs, `${ms} is not before ${publishedMs}`);
+
+/** Stops the standby, and returns it to the state before its failover. */
+function undoFailover() {
+  t.cluster.run("kill", String(STANDBY));
+  rmSync(path("data"), { recursive: true });
+  cpSync(path("saved"), path("data"), { recursive: true });
+}
+
+before(async () => {
+  t.cluster = await Cluster.up({ set: { "drain-secs": 0 } });
+  t.cluster.info = JSON.parse(t.cluster.run("up", "--standby", "--json"));
+  const leader = await t.cluster.waitLeader();
+  const status = (id) => t.cluster.ctl(id, "cluster", "status");
+  t.node = leader - 1;
+  await t.json("queue create jobs");
+  const publisher = await t.client("jobs", "publisher");
+  const { applied_index: index } = status(leader);
+  await until(() => status(STANDBY).applied_index >= index);
+
+  const pids = t.cluster.pids();
+  for (const id of [1, 2, 3]) if (id !== leader) process.kill(pids[id - 1], "SIGSTOP");
+  publisher.send({ body: "unconfirmed" });
+  await until(() => status(STANDBY).last_index > status(leader).commit_index);
+  for (const id of [1, 2, 3]) t.cluster.run("kill", String(id));
+  await publisher.drop();
+  cpSync(path("data"), path("saved"), { recursive: true });
+  t.node = STANDBY - 1;
+});
+after(() => t.cluster?.down());
+
+test("a failover keeps uncommitted entries, but does not report their time", async () => {
+  const reply = await until(() => t.json("cluster recover --yes"));
+  const [{ id }] = await t.consume("jobs", 1);
+  publishedMs = parseInt(id.replace("-", "").slice(0, 12), 16);
+  assertEarlier(reply);
+});
+
+test("neither does a standby that has restarted after a crash", async () => {
+  undoFailover();
+  t.cluster.run("start", String(STANDBY));
+  assertEarlier(await t.json("cluster recover --yes"));
+});
+
+test("nor a stopped node", async () => {
+  undoFailover();
+  const { out } = await holdfastctl(["cluster", "recover", "--yes", "--json", "--config", path("holdfast.conf")]);
+  assertEarlier(JSON.parse(out));
+});
