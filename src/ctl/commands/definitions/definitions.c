@@ -103,7 +103,8 @@ static void
 report_change(struct run *r, const struct definition *d, const struct json_node *result)
 {
     const struct json_node *changes = json_tree_get(result, "changes");
-    const char *action = json_tree_get(result, "action")->text;
+    const char *action =
+        json_tree_has(result, "action") ? json_tree_get(result, "action")->text : "delete";
     const char *name = d->id != NULL ? d->id : d->node->key;
     r->change_count++;
     if (r->o->is_json) {
@@ -443,7 +444,8 @@ result_cb(const struct definitions_pass *pass, struct definition *d, const struc
                  json_tree_get(result, "warning")->text);
     }
     r->has_operator |= is_true(result, "operator");
-    if (!json_tree_has(result, "action"))
+    /* A binding or schedule that the dry run has found can have gone with its queue. */
+    if (!json_tree_has(result, "action") && !(pass->is_deletion && d->is_changed))
         return true;
     d->is_changed = true;
     if (pass->is_dry_run && !pass->is_deletion) {
@@ -519,7 +521,7 @@ select_deletions(struct run *r)
                          is_removable ? "the file has no usable key with the admin permission on *"
                                       : "this command uses it");
         } else if (is_removable && !d->is_excluded) {
-            d->is_selected = r->o->is_prune;
+            d->is_selected = d->is_pruned = r->o->is_prune;
             extra++;
         }
     }
@@ -629,12 +631,24 @@ store(struct run *r, enum stage stage)
         run_pass(r, &r->file, false);
 }
 
+/* Deletes the queues first, so that the trash keeps them with their bindings and schedules. */
+static void
+prune(struct run *r)
+{
+    for (struct definition *d = r->live.items; d < r->live.items + r->live.count; d++)
+        d->is_selected = d->is_pruned && d->section->stage == STAGE_QUEUES;
+    run_pass(r, &r->live, false);
+    for (struct definition *d = r->live.items; d < r->live.items + r->live.count; d++)
+        d->is_selected = d->is_pruned && d->section->stage != STAGE_QUEUES;
+    run_pass(r, &r->live, false);
+}
+
 static void
 apply(struct run *r)
 {
     for (enum stage stage = 0; stage < STAGE_COUNT; stage++)
         store(r, stage);
-    run_pass(r, &r->live, false);
+    prune(r);
     /* Takes over the schedules of changed keys, restores the file's routes after --unbind, and
      * restores the file's settings where a policy has replaced them. Also finishes the new queues.
      * Those of an earlier run may still need a policy that a node's start has skipped. */

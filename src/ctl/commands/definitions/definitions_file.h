@@ -47,7 +47,8 @@ struct file_section {
     void (*references_cb)(const struct definition *d, struct references *r); /* May be NULL. */
 };
 
-/* The sections in the reverse order of deletion. A NULL name ends the array. */
+/* The sections in the reverse order of deletion, except that queues go first. A NULL name ends the
+ * array. */
 extern const struct file_section FILE_SECTIONS[];
 
 struct definition {
@@ -64,6 +65,7 @@ struct definition {
     struct bytes partial; /* The result of a pass that has stored a part of a policy, as JSON. */
     enum stage stage;     /* Valid if is_changed is set. */
     bool is_selected;
+    bool is_pruned; /* True if --prune deletes the object. */
     bool is_changed;
     bool is_new;        /* True if the object did not exist in the dry run. */
     bool is_unfinished; /* True if its last result had "unfinished". */
