@@ -121,15 +121,15 @@ is_key_gone(const struct state *s, const struct definition_part *part, struct sl
            (part->key.number == KEY_NONE || part_key_of(s, id).number != part->key.number);
 }
 
-/* Returns why a route may not be restored, or NULL. A route would have stayed without the deletion if
- * its creator's rules are unchanged, or if it had already outlived that key. */
+/* Returns why a route may not be restored, or NULL. A creator whose rules are unchanged needs no check,
+ * because the route would have stayed without the deletion. One that was deleted before the queue is
+ * gone too, because a later `key delete --unbind` does not reach the trash. */
 static const char *
 refusal_of(struct broker *b, const struct recreation *r, const struct route *route)
 {
-    bool had_creator = route->creator.size > 0 && route->part->key.number != KEY_NONE;
-    if (had_creator && is_key_gone(b->state, route->part, route->creator))
+    if (is_key_gone(b->state, route->part, route->creator))
         return KEY_IS_GONE;
-    if (had_creator &&
+    if (route->creator.size > 0 &&
         part_key_of(b->state, route->creator).rules_crc != route->part->key.rules_crc) {
         const struct access_key *creator = authz_find_key(b, route->creator);
         if (creator == NULL || !key_allows(b->state, creator, route))
@@ -420,6 +420,17 @@ restore_schedule(struct broker *b, const struct definition_part *part)
     return NULL;
 }
 
+/* Returns true if a later restore could add a part that was left out for this reason. */
+static bool
+may_succeed_later(const struct state *s, const struct definition_part *part, const char *reason)
+{
+    if (reason == KEY_IS_GONE || reason == KEY_IS_UNBOUND || reason == IS_CHANGED ||
+        reason == END_IS_GONE)
+        return false;
+    const struct queue *from = part->kind == PART_LINK ? state_queue_by_name(s, part->name) : NULL;
+    return from == NULL || from->settings[SETTING_DEAD_LETTER_QUEUE] == part->number;
+}
+
 bool
 recreate_step(struct broker *b, const struct queue *bin, struct recreation *r)
 {
@@ -446,7 +457,7 @@ recreate_step(struct broker *b, const struct queue *bin, struct recreation *r)
                                                           : restore_schedule(b, part);
         if (reason != NULL)
             leave_out_part(r, part, reason);
-        if (reason == END_IS_IN_TRASH || (reason == CALLER_IS_DENIED && part->kind == PART_BINDING))
+        if (reason != NULL && may_succeed_later(b->state, part, reason))
             r->kept++;
         else
             bytes_put_u32(&removed, each.count - 1);

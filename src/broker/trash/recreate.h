@@ -4,8 +4,8 @@
  * in the same log entry. A repeated restore therefore continues where an earlier leader has stopped.
  *
  * A part is left out if somebody has changed its place since, or if it could not be created now. It
- * stays in the bin for a later restore if its other end is in the trash too, or if it is a binding that
- * another key could restore.
+ * stays in the bin for a later restore if the obstacle can pass, such as a quota, the restoring key's
+ * permissions, or another end that is in the trash too.
  *
  * Leader only, and core thread only. */
 #ifndef HF_BROKER_TRASH_RECREATE_H

@@ -1,5 +1,6 @@
 // Tests that one `trash restore` creates a deleted queue, topic or subscription again as it was.
 import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
 import { after, before, test } from "node:test";
 import { closeAll, connect, get, openChannel, publish } from "../amqp091/support.mjs";
 import { Connection } from "../lib/amqp.mjs";
@@ -150,6 +151,34 @@ test("a name that exists again gets only the messages", async () => {
   assert.match(leftOut(reply).join(), /^settings reused: the name exists again/);
 });
 
+test("a restore of two deletions lists the definition that its older messages do not get", async () => {
+  await t.json("queue create twice key-mode=ordered");
+  await t.publish("twice", numbered(3));
+  await t.json("queue delete twice --yes");
+  await t.json("queue create twice");
+  await t.json("queue delete twice --yes");
+  const reply = await restore("twice");
+  assert.deepEqual([reply.created, reply.moved], [true, 3]);
+  assert.match(leftOut(reply).join(), /^settings twice: the name exists again[^:]*$/);
+});
+
+test("a queue that --prune has deleted returns with its bindings, subscriptions and schedules", async () => {
+  const file = `${t.cluster.dir}/before.json`;
+  const ch = await open();
+  await t.json("topic create pruned-news");
+  writeFileSync(file, await exported());
+  await ch.assertQueue("pruned");
+  await ch.bindQueue("pruned", "amq.direct", "k");
+  await t.json("schedule create beat --queue pruned --every 1h --body x");
+  await t.json("subscription create pruned-reader --topic pruned-news");
+  const old = await exported();
+  const changes = ({ out }) => JSON.parse(out).changes.map(JSON.stringify).sort();
+  const planned = changes(await t.ctl("definitions diff --prune --json", file));
+  assert.deepEqual([planned.length, changes(await t.ctl("definitions apply --prune --json", file))], [5, planned]);
+  for (const name of ["pruned", "pruned-reader"]) await restore(name);
+  assert.equal(await exported(), old);
+});
+
 test("a restore leaves out the passwords, routes and schedules of a deleted or unbound key", async () => {
   const gone = await t.withKey("gone", "*:publish,consume,manage team-*:admin,publish,consume,manage");
   const narrowed = await t.withKey("narrowed", "*:publish,consume");
@@ -172,6 +201,7 @@ test("a restore leaves out the passwords, routes and schedules of a deleted or u
   assert.deepEqual(leftOut(await restore("team-q")).sort(), [
     "admin password team-q: its access key was deleted",
     "binding topics/amq.direct -> team-q: its access key was deleted",
+    "binding topics/amq.fanout -> team-q: its access key was deleted",
     "binding topics/amq.topic -> team-q: its access key has lost the permission",
     "dead-letter queue team-q -> team-failed: its access key was deleted",
     "publisher password team-q: its access key was deleted",
@@ -179,7 +209,7 @@ test("a restore leaves out the passwords, routes and schedules of a deleted or u
     "subscriber password team-q: its access key was deleted",
   ]);
   const { settings, bindings } = await t.ask("queue inspect team-q");
-  assert.deepEqual([!settings["dead-letter-queue"], bindings.length], [true, 2]);
+  assert.deepEqual([!settings["dead-letter-queue"], bindings.length], [true, 1]);
   const revoked = await t.client("team-q", "publisher", result.logins.publisher);
   assert.ok(revoked.loginReply.code > 0, JSON.stringify(revoked.loginReply));
 });
@@ -202,6 +232,27 @@ test("a restore needs the key's permissions and the owner's quota", async () => 
   assert.equal((await t.ask("queue inspect billing.a")).bindings?.length ?? 0, 0);
   await restore("billing.a");
   assert.equal((await t.ask("queue inspect billing.a")).bindings.length, 1);
+});
+
+test("a repeated restore adds the link that a key could not, and the binding that a quota has refused", async () => {
+  const team = await t.withKey("shop", "shop.*:admin,manage,publish,consume");
+  await t.json("queue create shop.failed");
+  await t.json("queue create foreign dead-letter-queue=shop.failed");
+  assert.equal((await team.ctl("queue delete shop.failed --yes")).code, 0);
+  assert.match((await team.ctl("trash restore shop.failed --all")).out, /foreign -> shop.failed: the restoring key/);
+  await restore("shop.failed");
+  assert.equal(await settingOf("foreign", "dead-letter-queue"), "shop.failed");
+
+  const owner = await t.withKey("limited", "*:publish,consume");
+  const ch = await open(keyOf(owner));
+  await ch.assertQueue("limited");
+  await ch.bindQueue("limited", "amq.direct", "k");
+  await t.json("queue delete limited --yes");
+  await t.json("key set limited max-queues=1");
+  assert.match(leftOut(await restore("limited")).join(), /^binding .*max-queues/);
+  await t.json("key set limited max-queues=2");
+  await restore("limited");
+  assert.equal((await t.ask("queue inspect limited")).bindings.length, 1);
 });
 
 test("a schedule does not catch up, and trash delete erases schedules and definitions", async () => {

@@ -474,6 +474,10 @@ handle_trash_restore(struct command *command)
     const struct queue *home = state_queue(s, r->home);
     if (home != NULL && !r->creates && bin_awaits_restore(home))
         recreate_skip(home, &r->recreation);
+    /* The messages of an earlier deletion of the name do not get their own definition either. */
+    SELECTED_BIN_FOREACH (bin, command, &r->search.bins)
+        if (home != NULL && bin != home && has_contents(bin) && bin_awaits_restore(bin))
+            recreate_skip(bin, &r->recreation);
     if (o->bin == NULL)
         list_mixed_causes(command, &r->search.bins, r->causes);
     if (!o->is_dry_run && r->causes[0] != '\0' && !o->accepts_expiry) {
