@@ -449,10 +449,12 @@ cluster_set_members(struct cluster *c, const struct rlog_members *members)
         struct peer *p = find_peer(c, member->id);
         if (member->id == c->own.node)
             continue;
-        if (p != NULL)
-            peer_set_address(p, member->address);
-        else
+        /* A node that catches up passes through old configurations. An outdated address must not
+         * cost it the link to the peer that has the newer ones. */
+        if (p == NULL)
             add_peer(c, member);
+        else if (!peer_info(p)->is_connected || peer_info(p)->members_index <= c->own.members_index)
+            peer_set_address(p, member->address);
         relay_set_standby(&c->relay, member->id, !member->is_voter);
     }
     /* The callbacks come last, because they may call any function of this module. */
