@@ -67,6 +67,28 @@ warn_if_unlisted(const struct node *n, const struct rlog_members *m)
                                 "member; add this member to it on all nodes"));
 }
 
+bool
+node_is_moved_standby(const struct node *n, uint64_t id)
+{
+    const struct rlog_member *m = rlog_members_find(&n->linked_members, id);
+    return m != NULL && (n->moved_standbys >> (m - n->linked_members.members) & 1) != 0;
+}
+
+static void
+track_moves(struct node *n, const struct rlog_members *next)
+{
+    uint32_t moved = 0;
+    for (uint32_t i = 0; i < next->count; i++) {
+        const struct rlog_member *m = &next->members[i];
+        const struct rlog_member *old = rlog_members_find(&n->linked_members, m->id);
+        if (old != NULL && !old->is_voter && !m->is_voter &&
+            (strcmp(old->address, m->address) != 0 || node_is_moved_standby(n, m->id)))
+            moved |= 1u << i;
+    }
+    n->linked_members = *next;
+    n->moved_standbys = moved;
+}
+
 static void
 follow_members(struct node *n)
 {
@@ -79,6 +101,7 @@ follow_members(struct node *n)
     if (generation != n->members_generation)
         log_members(&members);
     warn_if_unlisted(n, &members);
+    track_moves(n, &members);
     n->members_generation = generation;
     n->members_committed = committed;
     cluster_set_members_index(n->cluster, committed);

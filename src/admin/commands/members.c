@@ -85,6 +85,8 @@ put_member(struct json_writer *w,
     json_put_bool(w, "connected", is_up(n, m->id));
     if (s->role == RLOG_LEADER && p != NULL && p->is_connected && m->id != s->id)
         json_put_u64(w, "lag", rlog_peer_lag(s, p));
+    if (node_is_moved_standby(n, m->id))
+        json_put_bool(w, "moved", true);
     json_object_end(w);
 }
 

@@ -163,7 +163,7 @@ enum role { ROLE_NONE, ROLE_STANDBY, ROLE_VOTER };
 struct roles {
     enum role old_role;
     enum role new_role;
-    bool has_other_address; /* True if the new node is a member at another address. */
+    bool is_move; /* True if the new node is a member that gets or has got a new address. */
     uint32_t voters;
 };
 
@@ -186,7 +186,8 @@ parse_roles(const struct control_reply *reply,
             roles.old_role = role;
         if (reply_u64(&member, "id") == new_id) {
             roles.new_role = role;
-            roles.has_other_address = !slice_equal_text(reply_text(&member, "address"), address);
+            roles.is_move = reply_bool(&member, "moved") ||
+                            !slice_equal_text(reply_text(&member, "address"), address);
         }
     }
     json_object_fini(&member);
@@ -224,7 +225,7 @@ ctl_cluster_add(const struct options *o, char **argv)
         argv[1] == NULL || c.must_complete ? CTL_DONE : request_roles(o, 0, argv, &roles);
     if (code != CTL_DONE)
         return code;
-    if (roles.new_role == ROLE_STANDBY && roles.has_other_address) {
+    if (roles.new_role == ROLE_STANDBY && roles.is_move) {
         add.given[OPTION_STANDBY] = true;
         ctl_note(o,
                  "node %s has no vote, and a new address does not change that. To give it a vote, "

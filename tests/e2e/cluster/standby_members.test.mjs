@@ -1,6 +1,9 @@
 // Tests the membership commands with a standby, and that a standby serves no clients.
 import assert from "node:assert/strict";
-import { rmSync } from "node:fs";
+import { once } from "node:events";
+import { readFileSync, rmSync } from "node:fs";
+import https from "node:https";
+import net from "node:net";
 import { after, before, test } from "node:test";
 import { Client, until } from "../lib/harness.mjs";
 import { Sites } from "../lib/sites.mjs";
@@ -10,9 +13,10 @@ const SLOW = { timeout: 120000 };
 let s;
 
 /** Runs holdfastctl with the admin ports of these nodes. */
-function remote(ids, line) {
+const remote = (ids, line) => remoteAt(ids.map((id) => s.url(id, "admin").origin).join(), line);
+
+function remoteAt(urls, line) {
   const { access_key: key, ca } = s.cluster.info;
-  const urls = ids.map((id) => s.url(id, "admin").origin).join();
   return holdfastctl([...line.split(" "), "--url", urls, "--ca", ca], {
     HOLDFAST_ACCESS_KEY: `${key.id}:${key.secret}`,
   });
@@ -60,8 +64,11 @@ test("removing an absent standby ends the wait of a voter without data", SLOW, a
 
 test("a standby keeps its role at a new address, and passes it on", SLOW, async () => {
   const direct = s.address(4).replace("127.0.1.4", "127.0.0.1");
-  assert.match((await s.ctl(1, `cluster add 4 ${direct}`)).err, /To give it a vote, run 'holdfastctl cluster add 4'/);
-  assert.equal((await s.roles(1))[4], "standby");
+  for (let run = 0; run < 2; run++) {
+    assert.match((await s.ctl(1, `cluster add 4 ${direct}`)).err, /To give it a vote, run 'holdfastctl cluster add 4'/);
+    assert.equal((await s.roles(1))[4], "standby");
+    await s.json(1, "cluster step-down");
+  }
   await s.invite(5, 1);
   for (let run = 0; run < 2; run++) {
     await s.json(1, `cluster replace 4 5 ${s.address(5)} --yes`);
@@ -89,6 +96,23 @@ test("a replacement finishes through the admin port of the old node", SLOW, asyn
   assert.equal((await remote([1, 2], "queue create after-the-removal")).code, 0);
 });
 
+test("the tool repeats a command that has reached a removed node", SLOW, async (t) => {
+  await until(async () => (await s.json(1, "cluster status")).member === "removed");
+  // This admin port passes its first request to the removed node, and the next one to a member.
+  const ids = [1, 2];
+  const tls = { cert: readFileSync(s.path("server.pem")), key: readFileSync(s.path("server.key")) };
+  const port = https.createServer(tls, (request, response) => {
+    const node = net.connect(s.socket(ids.shift()));
+    request.pipe(node, { end: false });
+    node.once("data", (reply) => response.end(reply, () => node.destroy()));
+  });
+  t.after(() => port.close());
+  await once(port.listen(0, "127.0.0.1"), "listening");
+  const { code, err } = await remoteAt(`https://127.0.0.1:${port.address().port}`, "queue create repeated");
+  assert.deepEqual([code, ids], [0, []], err);
+  await s.json(2, "queue show repeated");
+});
+
 test("a removal warns of too few voters, and the last voter keeps its vote", SLOW, async () => {
   assert.match(
     (await s.ctl(2, "cluster remove 6 --yes")).out,
@@ -96,4 +120,25 @@ test("a removal warns of too few voters, and the last voter keeps its vote", SLO
   );
   await s.json(2, "cluster add 3 --standby");
   assert.match((await s.ctl(2, "cluster add 2 --standby")).err, /it is the last voter/);
+});
+
+test("a standby catches up from a snapshot that has an old address of the only voter", SLOW, async (t) => {
+  const one = await Sites.up({ nodes: 1, set: { "snapshot-min-bytes": 1 << 20 } });
+  t.after(() => one.down());
+  await one.json(1, `cluster add 1 ${one.address(1).replace("127.0.0.1", "127.0.1.1")}`);
+  const client = await Client.open(one.url(1).href, one.cluster.ca);
+  await client.ask(one.cluster.login("publisher"));
+  await until(
+    async () => {
+      for (let i = 0; i < 20; i++) await client.ask({ body: "x".repeat(60000) });
+      return (await one.json(1, "cluster status")).first_index > 1;
+    },
+    60000,
+    0,
+  );
+  await client.drop();
+  await one.json(1, `cluster add 1 ${one.address(1)}`);
+  await one.invite(4, 1);
+  assert.equal((await one.json(1, `cluster add 4 ${one.address(4)} --standby --timeout 30`)).complete, true);
+  assert.match(one.log(4), /cluster\.members.*1=127\.0\.1\.1/);
 });
