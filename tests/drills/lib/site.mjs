@@ -9,8 +9,9 @@ import { Sites } from "../../e2e/lib/sites.mjs";
 import { holdfastctl, Topics } from "../../e2e/lib/subscriptions.mjs";
 import { Clients, WAIT_MS } from "./support/site_clients.mjs";
 
+const SCENARIOS = process.env.DRILL_SHORT ? "failover" : "failover,snapshot,fetch,upgrade";
 const { values: arg } = parseArgs({
-  options: { only: { type: "string", default: "failover,snapshot,fetch,upgrade" }, old: { type: "string" } },
+  options: { only: { type: "string", default: SCENARIOS }, old: { type: "string" } },
 });
 const LIMIT_MS = process.env.DRILL_SHORT ? 5000 : 1000;
 const BIN = process.env.HOLDFAST_BIN ?? join(root, "build");
