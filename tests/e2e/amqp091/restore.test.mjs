@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { Api } from "../lib/api.mjs";
 import { Cluster, printed, until } from "../lib/harness.mjs";
 import { closeAll, connect, consume, get, openChannel, publish } from "./support.mjs";
 
@@ -84,15 +85,15 @@ test("a copy of a delay queue neither receives, forwards nor deletes anything", 
   await until(() => show("work").messages === 2 * BODIES.length + 1);
 });
 
-test("a message that a copy has held keeps its delay when it is moved back", async () => {
+test("a message that a copy has held keeps its delay when an admin key moves it back", async () => {
   const holding = "shop~_amqp.delayed.delayed";
   await ch.assertExchange("delayed", "x-delayed-message", { arguments: { "x-delayed-type": "fanout" } });
   await publish(ch, "delayed", "", "m", { expiration: 600000, headers: { "x-delay": 300000 } });
   ctl("backup --yes", path("delayed"));
   ctl(`msg purge --all --yes --queue ${holding}`);
   ctl(`queue restore ${holding} --as shop~delayed-old`, path("delayed"));
-  assert.equal(ctl(`msg move --queue shop~delayed-old --to ${holding}`).moved, 1);
-  assert.equal(ctl(`queue show ${holding}`).delayed, 1);
+  await new Api(cluster, 1).ok("msg/move", { queue: "shop~delayed-old", to: holding });
+  await until(() => ctl(`queue show ${holding}`).delayed === 1);
 });
 
 test("a schedule that ends with its queue leaves an audit event", async () => {

@@ -310,11 +310,19 @@ handle_msg_outcomes(struct command *command)
     command_reply_query(command);
 }
 
+/* No key may publish to a holding queue, but whoever can restore a copy of one can return it. */
+static bool
+require_target(struct command *command, const char *name)
+{
+    return name_is_holding(slice_from_text(name)) ? caller_require(command, ACCESS_ADMIN, ALL_NAMES)
+                                                  : caller_require(command, ACCESS_PUBLISH, name);
+}
+
 void
 handle_msg_move(struct command *command)
 {
     const struct options *o = &command->options;
-    if (o->to != NULL && !caller_require(command, ACCESS_PUBLISH, o->to))
+    if (o->to != NULL && !require_target(command, o->to))
         return;
     if (!o->is_dry_run)
         command_bulk_task(command, TASK_MOVE);
