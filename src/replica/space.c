@@ -81,6 +81,7 @@ space_of_majority(const struct replica *r, enum store_kind kind, uint64_t manife
     }
     spaces[count / 2].fullest_free_bytes = fullest.free_bytes;
     spaces[count / 2].fullest_margin_bytes = fullest.margin_bytes;
+    spaces[count / 2].needs_all = count <= 2;
     return spaces[count / 2];
 }
 

@@ -87,6 +87,12 @@ free_above(const struct broker *b, enum store_kind kind, uint64_t reserved_bytes
     return left_of(b, kind, b->disk.space[kind].free_bytes, reserved_bytes);
 }
 
+int64_t
+disk_space_stored_bytes(const struct broker *b)
+{
+    return used_bytes(b) + (int64_t)state_stored_bytes(b->state);
+}
+
 /* The shares of both stores count the trash as free, so it must yield to both. */
 uint64_t
 disk_space_trash_max_bytes(const struct broker *b, enum disks disks, int64_t freed_bytes)

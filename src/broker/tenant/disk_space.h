@@ -42,6 +42,8 @@ struct disk_space {
     /* The same two numbers for the member that has the least space above its margin. */
     int64_t fullest_free_bytes;
     uint64_t fullest_margin_bytes;
+    bool
+        needs_all; /* True if a majority needs every voter, so that one node's shortage is its own. */
 };
 
 /* Tells the broker how much disk space is free for archives or for backlogs, as of the
@@ -125,6 +127,9 @@ uint64_t disk_space_message_max_bytes(const struct broker *b);
 /* Returns true if the disks have space for another PAGE_OUT record. Page-out continues on disks
  * that count as full, because the next snapshot shrinks by as much as the segments grow. */
 bool disk_space_allows_page_out(const struct broker *b);
+
+/* Returns the size of all segment files and resident messages. Only differences are meaningful. */
+int64_t disk_space_stored_bytes(const struct broker *b);
 
 enum disks { DISKS_OF_MAJORITY, DISKS_OF_ALL };
 

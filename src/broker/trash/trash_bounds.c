@@ -17,6 +17,8 @@
 /* A deletion fills two bins for its queue and two for that queue's NAME.dlq. */
 #define REMOVAL_BINS_MAX        4
 #define EMPTY_BINS_AT_ONCE      64
+/* Queues may take this part of the margin before a disk counts as full (replica/space.c). */
+#define GROWTH_MARGIN_DIVISOR   16
 
 void
 trash_delete_bin(struct broker *b, const struct queue *bin)
@@ -203,19 +205,26 @@ max_segments(const struct broker *b)
 }
 
 /* Returns the current bound of the files. An eviction affects all nodes and is final, so the
- * shortage of a minority must last before it counts. */
+ * shortage of a minority must last before it counts. So must that of one node which a majority needs,
+ * unless the queues grow meanwhile, because their shares count the trash as free. */
 static uint64_t
 max_file_bytes(struct broker *b)
 {
     struct trash_bounds *bounds = &b->trash_bounds;
-    uint64_t fullest_bytes = disk_space_trash_max_bytes(b, DISKS_OF_ALL, 0);
-    if (b->state->trash.file_bytes <= fullest_bytes)
+    const struct disk_space *space = &b->disk.space[STORE_BACKLOG];
+    const uint64_t fullest_bytes = disk_space_trash_max_bytes(b, DISKS_OF_ALL, 0);
+    if (b->state->trash.file_bytes <= fullest_bytes) {
         bounds->yield_ms = 0;
-    else if (bounds->yield_ms == 0)
+    } else if (bounds->yield_ms == 0) {
         bounds->yield_ms = b->clock.mono_ms + TRASH_SHORTAGE_MS;
-    return b->clock.mono_ms >= bounds->yield_ms
-               ? fullest_bytes
-               : disk_space_trash_max_bytes(b, DISKS_OF_MAJORITY, 0);
+        bounds->stored_bytes = disk_space_stored_bytes(b);
+    } else if (space->needs_all && disk_space_stored_bytes(b) - bounds->stored_bytes >
+                                       (int64_t)(space->margin_bytes / GROWTH_MARGIN_DIVISOR)) {
+        bounds->yield_ms = b->clock.mono_ms;
+    }
+    if (b->clock.mono_ms >= bounds->yield_ms)
+        return fullest_bytes;
+    return space->needs_all ? UINT64_MAX : disk_space_trash_max_bytes(b, DISKS_OF_MAJORITY, 0);
 }
 
 static bool

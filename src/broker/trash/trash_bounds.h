@@ -20,7 +20,7 @@
 #define BIN_KEEP_MS        ((uint64_t)(TRASH_KEEP_DAYS + 1) * DAY_MS)
 #define TRASH_BINS_KEPT    1000
 #define TRASH_SEGMENTS_MAX 32768
-/* For how long a minority of the nodes may be short of space before the trash yields. */
+/* For how long a minority or a single node may be short of space before the trash yields. */
 #define TRASH_SHORTAGE_MS  (UINT64_C(60) * 1000)
 
 struct broker;
@@ -34,6 +34,7 @@ struct trash_bounds {
     /* The monotonic time from which the space of the fullest member is a bound, or 0 while the trash
      * fits into it. */
     uint64_t yield_ms;
+    int64_t stored_bytes; /* The result of disk_space_stored_bytes() when yield_ms was set. */
     struct evictions evictions;
 };
 

@@ -387,7 +387,7 @@ report_disk_space(void)
     epoch_ms = s->epoch_floor_ms;
     uint64_t used_bytes = archive_manifest_bytes(s) + backlog_file_bytes(s);
     int64_t free_bytes = (int64_t)disk_bytes - (int64_t)used_bytes;
-    const struct disk_space space = {free_bytes, disk_bytes / 8, free_bytes, disk_bytes / 8};
+    const struct disk_space space = {free_bytes, disk_bytes / 8, free_bytes, disk_bytes / 8, false};
     broker_set_free_space(world->broker, STORE_ARCHIVE, space);
     broker_set_free_space(world->broker, STORE_BACKLOG, space);
 }

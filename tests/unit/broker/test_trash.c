@@ -120,7 +120,7 @@ START_TEST(the_largest_source_yields_to_a_filling_disk)
     int64_t file_bytes = (int64_t)w.state->trash.file_bytes;
     /* Without the trash, twice its size would be free. */
     const struct disk_space space = {MARGIN_BYTES + file_bytes, MARGIN_BYTES,
-                                     MARGIN_BYTES + file_bytes, MARGIN_BYTES};
+                                     MARGIN_BYTES + file_bytes, MARGIN_BYTES, false};
     broker_set_free_space(w.b, STORE_BACKLOG, space);
     run_for(100, 10);
     ck_assert_int_le((int64_t)w.state->trash.file_bytes, file_bytes / 2);
@@ -271,7 +271,15 @@ set_space(int64_t majority_bytes, int64_t fullest_bytes)
     int64_t base = MARGIN_BYTES - (int64_t)w.state->trash.file_bytes;
     broker_set_free_space(w.b, STORE_BACKLOG,
                           (struct disk_space){base + majority_bytes, MARGIN_BYTES,
-                                              base + fullest_bytes, MARGIN_BYTES});
+                                              base + fullest_bytes, MARGIN_BYTES, false});
+}
+
+/* Works like set_space() for a cluster of one node. */
+static void
+set_own_space(int64_t free_bytes)
+{
+    set_space(free_bytes, free_bytes);
+    w.b->disk.space[STORE_BACKLOG].needs_all = true;
 }
 
 START_TEST(old_drops_go_before_a_smaller_purge_and_in_silence)
@@ -355,6 +363,28 @@ START_TEST(the_shortage_of_one_member_evicts_only_if_it_lasts)
     run_for(TRASH_SHORTAGE_MS + 2000, 1000);
     ck_assert_uint_eq(w.state->trash.file_bytes, 0);
     ck_assert_ptr_nonnull(strstr(last_eviction(), "\"bound\":\"disk\""));
+}
+END_TEST
+
+/* The shortage lasts (0), a queue needs the space (1), or the node cannot write (2). */
+START_TEST(a_short_shortage_of_the_only_node_evicts_nothing)
+{
+    delete_backlog("lost", BACKLOG);
+    set_own_space(0);
+    publish_many((struct publication){0}, 1);
+    run_for(TRASH_SHORTAGE_MS / 2, 1000);
+    set_own_space(INT64_C(1) << 40);
+    run_for(100, 10);
+    ck_assert_uint_eq(count_of("lost"), BACKLOG);
+    const uint64_t file_bytes = w.state->trash.file_bytes;
+    set_own_space(3 * (int64_t)file_bytes);
+    run_for(100, 10);
+    ck_assert_uint_eq(count_of("lost"), BACKLOG);
+    if (_i == 1)
+        publish_many((struct publication){0}, BACKLOG / 2);
+    broker_set_disk_space(w.b, _i != 2);
+    run_for(_i == 0 ? TRASH_SHORTAGE_MS + 2000 : 1000, 100);
+    ck_assert_uint_lt(count_of("lost"), BACKLOG);
 }
 END_TEST
 
@@ -457,6 +487,7 @@ suite_trash(void)
     tcase_add_test(evictions, a_burst_of_empty_deletions_displaces_no_bin_with_messages);
     tcase_add_test(evictions, the_forecast_counts_resident_messages);
     tcase_add_test(evictions, the_shortage_of_one_member_evicts_only_if_it_lasts);
+    tcase_add_loop_test(evictions, a_short_shortage_of_the_only_node_evicts_nothing, 0, 3);
     tcase_add_test(evictions, a_running_restore_keeps_its_bins);
     TCase *unroutable = tcase_create("unroutable");
     tcase_add_checked_fixture(unroutable, setup_current, teardown);
