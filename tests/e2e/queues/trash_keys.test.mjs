@@ -96,6 +96,17 @@ test("a key undoes its own deletion", async () => {
   assert.equal((await t.show("billing.gone")).messages, 2);
 });
 
+test("a key needs no publish permission for its own purge after another key has undone a deletion", async () => {
+  const queue = "billing.again";
+  await t.json(`queue create ${queue}`);
+  await ok(team, { cmd: "queue delete", name: queue });
+  await ok(team, { cmd: "trash restore", queue, all: true });
+  const key = await t.withKey("wide", "*:manage");
+  await purge(key, queue, 2);
+  assert.equal((await key.ctl(`trash restore ${queue} --all`)).err, "");
+  assert.equal((await t.show(queue)).messages, 2);
+});
+
 test("the question says who can restore if the caller cannot", async () => {
   await t.json("topic create news");
   await t.json("subscription create reader --topic news");

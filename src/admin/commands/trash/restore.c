@@ -188,7 +188,7 @@ require_target(struct command *command, struct bin_selection *bins, const char *
 {
     bool is_own_undo = strcmp(name, bins->sources[0]) == 0;
     SELECTED_BIN_FOREACH (bin, command, bins)
-        is_own_undo &= caller_has_ordered(command, bin);
+        is_own_undo &= !has_contents(bin) || caller_has_ordered(command, bin);
     if (is_own_undo && command->caller != NULL)
         bins->orderer = command->caller->number;
     return (is_own_undo || caller_require(command, ACCESS_PUBLISH, name)) &&
