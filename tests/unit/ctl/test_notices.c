@@ -107,6 +107,18 @@ START_TEST(a_slow_rolling_restart_gives_no_message)
 }
 END_TEST
 
+START_TEST(a_standby_that_is_behind_is_reported_by_default_and_again_when_critical)
+{
+    ck_assert_uint_eq(
+        run(REPLY("{\"kind\":\"standby-behind\",\"severity\":\"warn\",\"node\":4}"), 600), 1);
+    ASSERT_SENT("WARNING Node 4: standby behind");
+    ck_assert_uint_eq(run(REPLY(CRITICAL("standby-behind", "\"node\":4")), 600), 1);
+    ASSERT_SENT("CRITICAL Node 4: standby behind");
+    ck_assert_uint_eq(run(HEALTHY, 600), 1);
+    ASSERT_SENT("RESOLVED Node 4: standby behind");
+}
+END_TEST
+
 START_TEST(a_node_that_keeps_crashing_gives_one_start_and_one_end)
 {
     unsigned count = 0;
@@ -399,6 +411,7 @@ notices_suite(void)
     TCase *c = tcase_create("notices");
     tcase_add_checked_fixture(c, setup, teardown);
     tcase_add_test(c, a_slow_rolling_restart_gives_no_message);
+    tcase_add_test(c, a_standby_that_is_behind_is_reported_by_default_and_again_when_critical);
     tcase_add_test(c, a_node_that_keeps_crashing_gives_one_start_and_one_end);
     tcase_add_test(c, a_problem_that_returns_every_five_minutes_soon_stops_causing_messages);
     tcase_add_test(c, a_problem_does_not_end_while_it_cannot_be_observed);

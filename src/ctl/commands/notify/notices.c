@@ -252,6 +252,9 @@ is_selected(const struct notices *s, const struct json_object *problem)
     unsigned category = is_critical(problem) ? NOTIFY_CRITICAL : NOTIFY_WARNINGS;
     if (slice_equal_text(reply_text(problem, "kind"), LOSS_PROBLEM))
         category |= NOTIFY_LOSSES;
+    /* A missing standby is reported like a missing voter, although it is critical only after an hour. */
+    if (slice_equal_text(reply_text(problem, "kind"), "standby-behind"))
+        category |= NOTIFY_CRITICAL;
     /* Clients routinely leave replies and events behind in temporary queues. */
     if (slice_equal_text(reply_text(problem, "kind"), "no-consumer") &&
         !reply_bool(problem, "temporary"))
