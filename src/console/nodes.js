@@ -62,9 +62,10 @@ function redundancy({ nodes, leader }) {
   const voters = nodes.filter((node) => node.voter);
   const quorum = Math.floor(voters.length / 2) + 1;
   const spare = voters.filter((node) => !isDown(node)).length - quorum;
-  if (!leader) return `The cluster needs ${quorum} of its ${count(voters.length, "node")} to elect a leader.`;
-  if (spare > 0) return `The cluster tolerates the failure of ${count(spare, "node")}.`;
-  return `If ${voters.some(isDown) ? "one more" : "a"} node fails, the cluster becomes unavailable.`;
+  const noun = voters.length < nodes.length ? "voter" : "node";
+  if (!leader) return `The cluster needs ${quorum} of its ${count(voters.length, noun)} to elect a leader.`;
+  if (spare > 0) return `The cluster tolerates the failure of ${count(spare, noun)}.`;
+  return `If ${voters.some(isDown) ? "one more" : "a"} ${noun} fails, the cluster becomes unavailable.`;
 }
 
 /** Returns a paragraph that names the unreachable nodes, or null if there are none. */
