@@ -22,6 +22,20 @@ tests:
         eval_time: 65m
         exp_samples: [{labels: '{alertname="HoldfastStandbyBehind", severity="critical"}', value: 1}]
 
+  - name: a standby's clock raises an alert only while the standby does not lag
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_serving{instance="node1"}', values: 1x20}
+      - {series: 'holdfast_standby_lag_seconds{instance="node1", peer="4"}', values: 20x10 0x10}
+      - {series: 'holdfast_standby{instance="node4"}', values: 1x20}
+      - {series: 'holdfast_clock_skew_seconds{instance="node4"}', values: 20x20}
+      - {series: 'holdfast_cluster_time_skew_seconds{instance="node4"}', values: -5x20}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 9m, exp_samples: []}
+      - expr: count by (alertname) (ALERTS)
+        eval_time: 19m
+        exp_samples: [{labels: '{alertname="HoldfastClockSkew"}', value: 1}]
+
   - name: a standby that is cut off raises no alert about readiness, files or the voters
     interval: 1m
     input_series:

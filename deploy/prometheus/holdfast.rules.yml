@@ -176,8 +176,9 @@ groups:
           description: The node is new, its disk is full, or the node that has the segments is down. See holdfastctl archive status.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#a-node-lacks-backlog-or-archive-segments
 
+      # A standby that lags gets the voters' clock readings late.
       - alert: HoldfastClusterTimeSkew
-        expr: abs(holdfast_cluster_time_skew_seconds) > 2
+        expr: abs(holdfast_cluster_time_skew_seconds) > 2 unless on (instance) holdfast_standby == 1
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -186,7 +187,7 @@ groups:
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#clocks-are-skewed
 
       - alert: HoldfastClockSkew
-        expr: abs(holdfast_clock_skew_seconds + holdfast_cluster_time_skew_seconds) > 2
+        expr: abs(holdfast_clock_skew_seconds + holdfast_cluster_time_skew_seconds) > 2 unless on (instance) (holdfast_standby == 1 and on () max(holdfast_standby_lag_seconds) > 1)
         for: 1m
         labels: {severity: warning}
         annotations:

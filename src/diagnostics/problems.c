@@ -231,8 +231,9 @@ problems_check_node(struct problems *p,
     set(p, PROBLEM_DISK_FILLING, filling_severity(h, p->severity[PROBLEM_DISK_FILLING]), now_ms);
     set(p, PROBLEM_DISK_LOW, warn_if(is_low && !is_full), now_ms);
     set(p, PROBLEM_DISK_SLOW, warn_if(h[HEALTH_DISK_SLOW] != 0), now_ms);
-    set(p, PROBLEM_CLOCK_SKEW, skew_severity(h[HEALTH_CLOCK_AHEAD_MS] + h[HEALTH_CLOCK_BEHIND_MS]),
-        now_ms);
+    /* The voters' clock frames wait behind the entries that a standby lacks, and so appear early. */
+    uint64_t ahead_ms = excess_u64(h[HEALTH_CLOCK_AHEAD_MS], f->standby.lag_ms);
+    set(p, PROBLEM_CLOCK_SKEW, skew_severity(ahead_ms + h[HEALTH_CLOCK_BEHIND_MS]), now_ms);
     set(p, PROBLEM_MEMORY,
         critical_if(h[HEALTH_MEMORY_PRESSURE] != 0 ||
                         h[HEALTH_MEMORY_PERCENT] >= MEMORY_FULL_PERCENT,

@@ -210,6 +210,9 @@ static const struct {
      "critical standby-behind: The standby has reported no complete copy for 2 hours."},
     {{.is_standby = true, .is_connected = true, .standby.has_lost_copy = true},
      "critical standby-behind: The standby no longer has a complete copy."},
+    {{.is_standby = true, .standby.lag_ms = 9000, .health[HEALTH_CLOCK_AHEAD_MS] = 9000}, ""},
+    {{.is_standby = true, .standby.lag_ms = 100, .health[HEALTH_CLOCK_AHEAD_MS] = 9000},
+     "warn clock-skew: The clock is 9 seconds ahead of the rest of the cluster."},
     {HEALTH([HEALTH_CRASHES] = 2), ""},
     {HEALTH([HEALTH_CRASHES] = 3, [HEALTH_UPTIME_MS] = 8000),
      "critical node-crashing: The node has crashed 3 times, and has now been running for 8 "
