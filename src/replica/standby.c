@@ -182,12 +182,14 @@ has_lost_file(const struct replica *r)
     return false;
 }
 
+/* A file that no node has counts only if there is a kept copy, which may have its messages. */
 static bool
 has_all_files(const struct replica *r)
 {
     for (const struct storage *s = r->stores; s < r->stores + STORE_KINDS; s++)
         if (s->is_active && (s->polled < r->standby.polls[s->kind] || s->status.is_missing_needed ||
-                             s->status.is_verifying_needed))
+                             s->status.is_verifying_needed ||
+                             (s->status.is_lost_needed && r->standby.kept_ms != 0)))
             return false;
     return true;
 }

@@ -1,7 +1,8 @@
 /* Decides whether a standby (a member without a vote) is complete, and keeps its last complete copy.
  *
  * A node is complete as of the cluster time T if its synced log has every entry up to T, and it has
- * every archive and backlog file that this state lists, apart from those of bins and statistics.
+ * every archive and backlog file that this state lists, apart from those of bins and statistics,
+ * and those that no node has.
  * Applying an entry keeps a node complete, because the entry contains all bytes that it adds to a
  * file. A snapshot from the leader does not, so the standby first copies its data directory:
  *
@@ -9,6 +10,8 @@
  *   complete ----------------> keeping -----------------------> fetching
  *      ^                                                           | all files are intact
  *      +---------------------- MARK, DELETE <---- syncing <--------+
+ *
+ * This implements the rules KEPT_DELETED and STANDBY_FILES in docs/internals/raft.md.
  *
  * Invariants:
  *  S1 The mark exists only while the data directory is complete. A restarted node needs it, because

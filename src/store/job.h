@@ -140,9 +140,10 @@ struct store_status {
      * failed. This is never set for archives, which evict files instead. */
     bool is_full;
     bool is_current; /* The value in the view to which this status refers. */
-    /* True if a needed segment is missing or lost, or is suspect. Bins and statistics are not
+    /* True if a needed segment is missing, lost or suspect. Bins and statistics are not
      * needed, and neither are failed writes, because the Raft log still has their bytes. */
     bool is_missing_needed;
+    bool is_lost_needed;
     bool is_verifying_needed;
     bool lacks_space_to_fetch; /* True if the disk has no space for a needed segment. */
 };

@@ -56,7 +56,8 @@ report_needed(const struct segment_store *k, const struct list *work, struct sto
         if (!segment_is_needed(s) || s->has_failed_write)
             continue;
         status->is_verifying_needed |= s->state == SEGMENT_SUSPECT;
-        status->is_missing_needed |= s->state != SEGMENT_SUSPECT;
+        status->is_missing_needed |= s->state == SEGMENT_MISSING;
+        status->is_lost_needed |= s->state == SEGMENT_LOST;
         status->lacks_space_to_fetch |= s->state == SEGMENT_MISSING && !space_allows_fetch(k, s);
     }
 }
