@@ -15,6 +15,7 @@ src_node_libnode_a_SOURCES = \
 	src/node/metrics_collect.c \
 	src/node/metrics_rows.c src/node/metrics_rows.h \
 	src/node/node.c src/node/node.h \
+	src/node/outages.c src/node/outages.h \
 	src/node/parts.h \
 	src/node/progress.c src/node/progress.h \
 	src/node/queue_cache.c src/node/queue_cache.h \

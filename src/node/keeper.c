@@ -38,6 +38,7 @@ struct keeper
 node_keeper_open(struct node_keeper *k, uv_loop_t *loop, const char *data_dir)
 {
     *k = (struct node_keeper){.work.data = k, .loop = loop, .data_dir = data_dir};
+    k->outages = (struct node_outages){.loop = loop, .data_dir = data_dir};
     complete_dir_clean(data_dir);
     return (struct keeper){.begin = begin,
                            .poll = poll_step,
@@ -51,4 +52,5 @@ node_keeper_close(struct node_keeper *k)
 {
     while (k->is_running)
         (void)uv_run(k->loop, UV_RUN_ONCE);
+    node_outages_close(&k->outages);
 }

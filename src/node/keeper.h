@@ -3,6 +3,7 @@
 #ifndef HF_NODE_KEEPER_H
 #define HF_NODE_KEEPER_H
 
+#include "node/outages.h"
 #include "store/keeper.h"
 
 #include <uv.h>
@@ -15,6 +16,7 @@ struct node_keeper {
     uint64_t as_of_ms;
     enum status result; /* The thread pool owns it while is_running is true. */
     bool is_running;
+    struct node_outages outages;
 };
 
 /* Initializes k for a data directory that this process has locked, and returns its interface. Borrows

@@ -67,16 +67,32 @@ standby_lag_set_members(struct replica *r, const struct rlog_members *members)
 }
 
 static void
+put_record(struct bytes *out, const struct standby_record *s)
+{
+    const uint64_t fields[] = {s->id,         s->index,    s->as_of_ms,
+                               s->current_ms, s->heard_ms, s->since_ms};
+    for (size_t k = 0; k < sizeof fields / sizeof fields[0]; k++)
+        bytes_put_u64(out, fields[k]);
+}
+
+void
+standby_lag_put_outages(const struct replica *r, struct bytes *out)
+{
+    for (uint32_t i = 0; i < r->standbys.count; i++) {
+        struct standby_record s = r->standbys.records[i];
+        /* In an idle cluster, current_ms would otherwise change throughout the outage. */
+        s.current_ms = min_u64(s.current_ms, s.heard_ms);
+        if (s.id != r->id && r->now_ms >= s.fresh_until_ms)
+            put_record(out, &s);
+    }
+}
+
+static void
 send_records(struct replica *r, uint64_t peer)
 {
     struct bytes body = {};
-    for (uint32_t i = 0; i < r->standbys.count; i++) {
-        const struct standby_record *s = &r->standbys.records[i];
-        const uint64_t fields[] = {s->id,         s->index,    s->as_of_ms,
-                                   s->current_ms, s->heard_ms, s->since_ms};
-        for (size_t k = 0; k < sizeof fields / sizeof fields[0]; k++)
-            bytes_put_u64(&body, fields[k]);
-    }
+    for (uint32_t i = 0; i < r->standbys.count; i++)
+        put_record(&body, &r->standbys.records[i]);
     if (body.size > 0)
         replica_send(r, peer, STANDBY_FRAME, slice_of(body.data, body.size));
     bytes_fini(&body);

@@ -5,7 +5,7 @@
  * While the standby is unreachable, the lag is at least the time since its last report.
  *
  * All nodes pass on their records once a second. A record therefore outlives a change of leader and the
- * restarts of all but one node, although it is not stored.
+ * restarts of all but one node. Only the records of unreachable standbys are stored (node/outages.h).
  *
  * The body of a STANDBY_FRAME is a list of records, in which all times are cluster time:
  *
@@ -32,6 +32,13 @@ struct replica;
 /* Returns the lag of a standby, which may be this node. Returns zeros for any other id. The result is
  * exact only on the serving leader. */
 struct standby_lag standby_lag_of(const struct replica *r, uint64_t id);
+
+/* Appends the records of the other standbys that are unreachable, as the body of a STANDBY_FRAME. */
+void standby_lag_put_outages(const struct replica *r, struct bytes *out);
+
+/* Processes the body of a STANDBY_FRAME. `peer` is 0 for stored records. Returns ST_INVALID if it is
+ * malformed. */
+enum status standby_lag_receive(struct replica *r, uint64_t peer, struct slice body) MUST_USE;
 
 /* --- Private to src/replica --- */
 
@@ -61,9 +68,6 @@ void standby_lag_set_members(struct replica *r, const struct rlog_members *membe
 
 /* Notes that the link to a peer has come up or gone down, and sends a new peer the records. */
 void standby_lag_set_link(struct replica *r, uint64_t peer, bool is_up);
-
-/* Processes the body of a STANDBY_FRAME. Returns ST_INVALID if it is malformed. */
-enum status standby_lag_receive(struct replica *r, uint64_t peer, struct slice body) MUST_USE;
 
 /* Updates the records, and sends them when that is due. Call it in each iteration. */
 void standby_lag_tick(struct replica *r);

@@ -1,6 +1,7 @@
 // Tests that a standby keeps its last complete copy during a catch-up, and that the cluster reports its lag.
 import assert from "node:assert/strict";
-import { readdirSync } from "node:fs";
+import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
+import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { Client, until } from "../lib/harness.mjs";
 import { scrape, value } from "../lib/monitoring.mjs";
@@ -69,6 +70,15 @@ test("the lag includes the whole outage, also for a leader that has started sinc
   assert.ok(!(await s.json(id, "problems")).problems.some(({ kind }) => kind === "node-down"));
 });
 
+test("the lag includes the whole outage after all voters were down together", SLOW, async () => {
+  const { complete_as_of_ms: asOfMs } = await seen(1);
+  for (const id of ["1", "2", "3"]) await s.cluster.command("kill", id);
+  for (const id of ["1", "2", "3"]) await s.cluster.command("start", id);
+  const outageMs = Date.now() - cutMs;
+  const node = await until(async () => seen(await s.leader()));
+  assert.ok(node.standby_lag_ms >= outageMs && node.complete_as_of_ms === asOfMs, JSON.stringify({ node, outageMs }));
+});
+
 test("the last complete copy outlasts a snapshot and a kill, and can be backed up", SLOW, async () => {
   await publish(500, 60000);
   Object.assign(s.link, { isUp: true, mbit: 20 });
@@ -88,6 +98,20 @@ test("the standby deletes that copy when it is complete again", SLOW, async () =
   Object.assign(s.link, { isUp: true, mbit: 0 });
   await until(isCurrent, 90000);
   await until(() => keptCopies().length === 0);
+  await until(() => !existsSync(s.path("node1/data/standby-outages")));
+});
+
+test("a file that no node has does not keep the standby incomplete", SLOW, async () => {
+  const dir = s.path("node4/data/backlog");
+  const file = readdirSync(dir)
+    .sort()
+    .find((name) => statSync(join(dir, name)).size > 100000);
+  await s.cluster.command("stop", "4");
+  for (const id of [1, 2, 3, 4]) rmSync(s.path(`node${id}/data/backlog`, file));
+  await s.cluster.command("start", "4");
+  await until(() => s.log(4).includes("event=backlog.lost"), 90000);
+  await until(() => /event=backlog\.lost.*event=standby\.complete/s.test(s.log(4)));
+  await until(isCurrent);
 });
 
 test("a standby describes itself when the first site is lost", SLOW, async () => {
