@@ -21,6 +21,7 @@
 #include "diagnostics/waits.h"
 #include "queue/fence.h"
 #include "queue/message/drops.h"
+#include "queue/message/origin.h"
 #include "queue/message/waiting.h"
 #include "queue/policy.h"
 #include "queue/topic/subscription.h"
@@ -177,7 +178,7 @@ dead_letter_source(const struct problem_subject *of)
         return queue_of_dlq(of->state, q);
     const struct message *m = of->readable != NULL ? waiting_first(of->readable) : NULL;
     const struct queue *source =
-        m != NULL ? state_queue(of->state, m->delivery.source_queue) : NULL;
+        m != NULL ? origin_source_queue(of->state, m->delivery.source_queue) : NULL;
     return source != NULL && queue_dead_target(of->state, source) == q ? source : NULL;
 }
 

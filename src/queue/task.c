@@ -176,7 +176,8 @@ task_destination(const struct state *s, const struct queue_task *task, const str
         return m->queue;
     if (task_returns_forwarded(task))
         return origin_queue(m);
-    return state_queue(s, task->target != 0 ? task->target : m->delivery.source_queue);
+    return task->target != 0 ? state_queue(s, task->target)
+                             : origin_source_queue(s, m->delivery.source_queue);
 }
 
 /* --- State operations --- */

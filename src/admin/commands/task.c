@@ -192,7 +192,7 @@ put_orphan_hint(struct command *command, const struct queue *q, const struct que
     if (task->failure == FAILURE_NO_SOURCE_QUEUE)
         bytes_printf(
             &command->text,
-            " A restored queue counts as a new one. Move them with 'msg move "
+            " A restored queue can count as a new one. Move them with 'msg move "
             "--queue %s --to QUEUE', or return forwarded ones with 'dlq redrive %s --all'.",
             q->name, q->name);
 }

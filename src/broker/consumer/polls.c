@@ -11,6 +11,7 @@
 #include "broker/delivery/lease.h"
 #include "broker/delivery/throttle.h"
 #include "queue/message/keys.h"
+#include "queue/message/origin.h"
 #include "queue/message/waiting.h"
 
 #include <string.h>
@@ -25,8 +26,7 @@
 static void
 describe(const struct broker *b, const struct message *m, struct api_message *out)
 {
-    const struct queue *origin =
-        m->delivery.source_queue == 0 ? NULL : state_queue(b->state, m->delivery.source_queue);
+    const struct queue *origin = origin_source_queue(b->state, m->delivery.source_queue);
     *out = (struct api_message){
         .handle = {m->id, m->delivery.lease},
         .body = blob_get(m->body),

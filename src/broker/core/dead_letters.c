@@ -2,6 +2,7 @@
 #include "broker/core/dead_letters.h"
 
 #include "broker/core/internal.h"
+#include "queue/message/origin.h"
 
 struct queue *
 dead_letters_queue(const struct state *s, const struct queue *q)
@@ -20,7 +21,7 @@ dead_letters_include(const struct queue *q, const struct message *m)
 {
     if (m->queue == q)
         return m->state == MESSAGE_DEAD;
-    return m->state != MESSAGE_DEAD && m->delivery.source_queue == q->number;
+    return m->state != MESSAGE_DEAD && origin_source_queue(q->state, m->delivery.source_queue) == q;
 }
 
 bool

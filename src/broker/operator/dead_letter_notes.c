@@ -8,6 +8,7 @@
 #include "broker/core/internal.h"
 #include "broker/delivery/forwarded.h"
 #include "queue/backlog/backlog.h"
+#include "queue/message/origin.h"
 
 #include <string.h>
 
@@ -30,8 +31,8 @@ may_remain(const struct state *s, const struct queue *q, const struct leftover *
         uint64_t source = m->delivery.source_queue;
         if (uuid_compare(&m->id, &left->last) > 0)
             break;
-        bool is_missed = source == q->number ? dlq != queue_dead_target(s, q)
-                                             : source != 0 && state_queue(s, source) == NULL;
+        const struct queue *from = origin_source_queue(s, source);
+        bool is_missed = from == q ? dlq != queue_dead_target(s, q) : source != 0 && from == NULL;
         if (is_missed || ++count > CHECKED_MAX)
             return true;
     }

@@ -61,8 +61,7 @@ forwarded_tally_fini(struct forwarded_tally *t)
 static const struct queue *
 failed_in(const struct state *s, const struct message *m)
 {
-    const struct queue *source =
-        m->delivery.source_queue != 0 ? state_queue(s, m->delivery.source_queue) : NULL;
+    const struct queue *source = origin_source_queue(s, m->delivery.source_queue);
     if (source != NULL && dead_letters_shared_queue(s, source) == m->queue)
         return source;
     return forwarded_is_failure(m) ? origin_queue(m) : NULL;

@@ -30,6 +30,7 @@
 #include "broker/tenant/storage_quota.h"
 #include "queue/jobs/job_index.h"
 #include "queue/message/keys.h"
+#include "queue/message/origin.h"
 #include "queue/record/record_check.h"
 #include "queue/snapshot/digest.h"
 #include "queue/topic/subscription.h"
@@ -388,8 +389,9 @@ destination_of(const struct step *step, const struct message *m)
     const struct queue *q = step->task_runner->lq->queue;
     bool is_from_dead = task_scan_kind(step->task) == TASK_REDRIVE && m->queue == q;
     bool is_in_place =
-        m->queue->bin != NULL || ((m->state == MESSAGE_DEAD) == is_from_dead &&
-                                  (m->queue == q || m->delivery.source_queue == q->number));
+        m->queue->bin != NULL ||
+        ((m->state == MESSAGE_DEAD) == is_from_dead &&
+         (m->queue == q || origin_source_queue(q->state, m->delivery.source_queue) == q));
     if (!is_in_place || !task_matches(step->task, m) ||
         message_is_expired(m, step->b->clock.time_ms))
         return NULL;

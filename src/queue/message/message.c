@@ -232,8 +232,9 @@ message_redrive(
         return;
     }
     const struct bin *bin = m->queue->bin;
-    bool is_transfer = bin != NULL || (to != m->queue && to->number != m->delivery.source_queue &&
-                                       !origin_matches(m, slice_from_text(to->name)));
+    bool is_transfer =
+        bin != NULL || (to != m->queue && to != origin_source_queue(s, m->delivery.source_queue) &&
+                        !origin_matches(m, slice_from_text(to->name)));
     uint64_t ready_ms = is_transfer && m->ready_ms > now_ms ? m->ready_ms : now_ms;
     struct message_position position = message_waiting_position(m, order, ready_ms);
     position.deliveries = position.delivery.deliveries_before = 0;

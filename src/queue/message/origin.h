@@ -23,4 +23,8 @@ struct queue *origin_queue(const struct message *m);
 /* Returns true if m is a returned message. */
 bool origin_is_returned(const struct message *m);
 
+/* Returns the queue that a dead letter's source_queue stands for, or NULL. If that queue was deleted,
+ * this is the one that an undo has created in its place, for as long as the deletion's bin exists. */
+struct queue *origin_source_queue(const struct state *s, uint64_t number);
+
 #endif

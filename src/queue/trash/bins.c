@@ -5,10 +5,12 @@
 #include "base/reserved_name.h"
 #include "queue/backlog/backlog.h"
 #include "queue/index.h"
+#include "queue/message/origin.h"
 #include "queue/shared_settings.h"
 #include "queue/snapshot/digest.h"
 #include "queue/tenant/tenant.h"
 #include "queue/trash/bin_notes.h"
+#include "queue/trash/definition.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -174,6 +176,21 @@ bins_find_open(const struct state *s, const struct bin_key *key, uint64_t now_ms
     uint64_t period_ms = key->cause < TRASH_PURGED ? BIN_RULE_PERIOD_MS : BIN_BULK_PERIOD_MS;
     bool is_open = now_ms < bin->created_ms + period_ms && bin->ledger.removed[REMOVED_MOVED] == 0;
     return is_open && !bin_notes(bin)->is_closed && bin->bin->orderer == key->orderer ? bin : NULL;
+}
+
+struct queue *
+origin_source_queue(const struct state *s, uint64_t number)
+{
+    if (number == 0)
+        return NULL;
+    struct queue *q = state_queue(s, number);
+    for (enum trash_cause cause = TRASH_DELETED; q == NULL && cause <= TRASH_ENDED; cause++) {
+        const struct bin_key key = {.source = number, .cause = cause};
+        const struct tree_node *node = tree_lower(&s->trash.by_key, &key, false, compare_with_key);
+        if (node != NULL && compare_with_key(&key, node) == 0)
+            q = bin_restored_queue(CONTAINER_OF(node, struct queue, in_names));
+    }
+    return q;
 }
 
 bool

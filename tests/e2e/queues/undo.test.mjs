@@ -141,6 +141,20 @@ test("a dead-letter queue gets its sources back, except one that has another sin
   );
 });
 
+test("a restored queue has the dead letters that it left in a shared dead-letter queue", async () => {
+  await t.json("queue create shared");
+  for (const name of ["first", "second"]) {
+    await t.json(`queue create ${name} dead-letter-queue=shared`);
+    await t.json(`dlq move ${name} ${(await t.publish(name, bodies(name)))[0]}`);
+    await roundTrip("queue", name);
+  }
+  const { messages, note } = await t.json("dlq list first");
+  assert.deepEqual([messages.length, note], [1, undefined]);
+  assert.equal((await t.json("dlq redrive first --all --yes")).redriven, 1);
+  assert.equal((await t.json("msg move --queue shared")).moved, 1);
+  for (const name of ["first", "second"]) assert.equal((await t.consume(name, 1))[0].body, name);
+});
+
 test("a name that exists again gets only the messages", async () => {
   await t.json("queue create reused max-deliveries=3");
   await t.publish("reused", bodies("one"));

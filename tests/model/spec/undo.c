@@ -46,6 +46,9 @@ undo_remember(const struct object *o)
             d->schedules[s - model.schedules] = *s;
     EACH_OBJECT (q)
         d->sources |= q->exists && q != o && q->dead_letter_queue == o ? q->bit : 0;
+    EACH_OBJECT (q) /* Its dead letters in other queues know it only while its bin exists. */
+        EACH_COPY (c, q)
+            d->is_kept &= q == o || c->source != o;
 }
 
 void

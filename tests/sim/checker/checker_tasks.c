@@ -11,6 +11,7 @@
  *   promotion       A promotion makes all delayed messages that it selects ready, and no others.
  *   task-ends       No task is running at the end, and none has skipped a message, except
  *                   for a job whose id was reused. */
+#include "queue/message/origin.h"
 #include "queue/task.h"
 #include "queue/trash/trash.h"
 #include "tests/sim/backlog.h"
@@ -86,11 +87,12 @@ __wrap_message_redrive(
      * leader, which has an undo log, because a follower's next_order can be higher
      * after a rollback. */
     uint64_t next_order = s->undo_log != NULL ? to->next_order : 0;
-    uint64_t source = m->state == MESSAGE_DEAD ? m->queue->number : m->delivery.source_queue;
+    const struct queue *source =
+        m->state == MESSAGE_DEAD ? m->queue : origin_source_queue(s, m->delivery.source_queue);
     if (s->undo_log != NULL)
         check_leaving(checker_world(), m, to, now_ms);
     __real_message_redrive(s, m, to, order, now_ms);
-    if (m->deliveries != 0 || m->order < next_order || m->queue->number != source)
+    if (m->deliveries != 0 || m->order < next_order || m->queue != source)
         sim_violation(checker_world(),
                       "task-reset: the moved message is in %s with %u deliveries and order %llu",
                       m->queue->name, m->deliveries, (unsigned long long)m->order);
