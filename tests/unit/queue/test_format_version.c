@@ -109,7 +109,7 @@ START_TEST(no_record_is_applied_after_an_unsupported_version)
     char text[FORMAT_VERSION_TEXT_BYTES];
     format_version_describe_unsupported(40, text);
     ck_assert_str_eq(text, "the data has format version 40, but this program supports only "
-                           "versions up to 2: run a newer version of holdfastd on this node");
+                           "versions up to 3: run a newer version of holdfastd on this node");
     state_free(s);
     bytes_fini(&entry);
 }

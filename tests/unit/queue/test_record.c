@@ -14,7 +14,7 @@
 #include <string.h>
 
 /* The example of man/holdfast-files.5: an entry with one publish, to be synced. */
-static const char example[] = "01020000"                         /* sync, version, zero */
+static const char example[] = "01030000"                         /* sync, version, zero */
                               "01000000"                         /* records */
                               "7b28f129a2010000"                 /* timestamp */
                               "07"                               /* publish */
