@@ -27,10 +27,10 @@ test("the description is valid OpenAPI and is served without a key", async () =>
 test("the description has every command and option of the node", async () => {
   for (const usage of (await api.ok("command/list")).commands) {
     const [noun, verb] = usage.split(" ");
-    // Backups, restores, moves and definitions use /v1/control, and the management API has its own paths.
+    // Backups, restores, moves, failovers and definitions use /v1/control, and the management API has its own paths.
     if (
       ["backup", "import", "definitions", "management"].includes(noun) ||
-      ["queue fence", "key export", "key import"].includes(`${noun} ${verb}`)
+      ["queue fence", "key export", "key import", "cluster takeover"].includes(`${noun} ${verb}`)
     )
       continue;
     const operation = description.paths[`/v1/${noun}/${verb}`]?.post;
