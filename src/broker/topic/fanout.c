@@ -29,6 +29,7 @@
 #include "queue/tenant/tenant.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
+#include "queue/trash/bin_notes.h"
 #include "rpc/declaration.h"
 #include "rpc/exchange.h"
 
@@ -593,6 +594,8 @@ expired_before(const struct broker *b, const struct queue *q)
         return 0;
     from_ms = import_earliest_archived_ms(q, from_ms);
     uint64_t end = min_u64(topic_seek(t, from_ms).position, retained_from(b, t, 0));
+    work_charge(b, b->state->trash.bins.count);
+    end = min_u64(end, trash_lags_start(q));
     /* The caller drops each segment that this loop passes, so none is passed twice. */
     for (uint32_t i = t->first; i < t->count && t->segments[i].start.position < end; i++) {
         const struct archive_segment *segment = &t->segments[i];

@@ -85,6 +85,19 @@ bin_taken_lag_count(const struct queue *bin)
     return count;
 }
 
+uint64_t
+trash_lags_start(const struct queue *topic)
+{
+    uint64_t start = TOPIC_NOT_NEEDED;
+    BIN_FOREACH (bin, topic->state)
+        for (uint32_t i = 0; i < bin_notes(bin)->lag_count; i++) {
+            const struct bin_lag *lag = bin_notes(bin)->lags[i];
+            if (lag->topic == topic->number && lag->cursor.sequence < lag->taken_end)
+                start = min_u64(start, lag->cursor.position);
+        }
+    return start;
+}
+
 static struct bin_lag *
 find_next_lag(const struct queue *bin, const struct queue *q)
 {

@@ -6,7 +6,8 @@
  * - The latest unroutable message that an operator should hear of.
  *
  * The lag of a deletion has no end until its subscription delivers again, so it also covers the
- * messages that the topic gets meanwhile. A lag does not keep the archive from being trimmed.
+ * messages that the topic gets meanwhile. The messages that were taken outlast the topic's
+ * archive-days, but not its size limit or a shortage of disk space.
  *
  * The leader changes the notes with BIN_NOTE records. Core thread only. */
 #ifndef HF_QUEUE_TRASH_BIN_NOTES_H
@@ -63,6 +64,10 @@ uint64_t bin_lag_count(const struct queue *bin);
 
 /* Works like bin_lag_count(), but omits the messages that a topic has got since the deletion. */
 uint64_t bin_taken_lag_count(const struct queue *bin);
+
+/* Returns the archive position of the topic's first message that a purge or deletion has taken as a lag,
+ * or TOPIC_NOT_NEEDED. */
+uint64_t trash_lags_start(const struct queue *topic);
 
 /* Returns the first lag of the bin that a restore can copy into q, or NULL. q must have the name of the
  * bin's source, and a subscription to the lag's topic. */

@@ -5,6 +5,8 @@
 #include "broker/jobs/schedules.h"
 #include "broker/operator/operate.h"
 #include "broker/topic/archive.h"
+#include "queue/message/bulk.h"
+#include "queue/trash/bin_notes.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/news.h"
 #include "tests/unit/broker/support/segment_helpers.h"
@@ -275,6 +277,26 @@ START_TEST(the_lag_is_kept_beyond_archive_days_for_the_retention_of_its_queue)
 }
 END_TEST
 
+START_TEST(the_lag_of_a_purge_is_kept_beyond_archive_days_until_its_bin_ends)
+{
+    uint64_t batch;
+    ck_assert_int_eq(broker_raise_format_version(n.w.b, BIN_NOTES_SINCE, &batch), ST_OK);
+    set_setting(&n.w, SETTING_MAX_MESSAGES, 1);
+    news_publish_many(&n, 3);
+    world_tick(&n.w, 8 * DAY_MS);
+    struct bulk_result result;
+    const struct bulk bulk = {.states = BULK_STATE_WAITING};
+    ck_assert_int_eq(broker_bulk(n.w.b, slice_from_text("demo"), &bulk, false, &result), ST_OK);
+    world_commit(&n.w);
+    ck_assert_uint_eq(bin_lag_count(trash_bin_from(n.w.state, 0)), 2);
+    world_tick(&n.w, 7 * DAY_MS);
+    ck_assert_uint_eq(topic_seek(topic(), 0).sequence, 1);
+    for (int i = 0; i < 3; i++)
+        world_tick(&n.w, DAY_MS);
+    ck_assert_uint_eq(topic_archive_bytes(topic()), 0);
+}
+END_TEST
+
 START_TEST(the_lag_is_kept_during_the_delay_of_its_queue)
 {
     set_setting(&n.w, SETTING_RETENTION_SECS, 60);
@@ -447,6 +469,7 @@ suite_topics(void)
     tcase_add_test(tc, without_an_archive_a_full_subscription_refuses_and_a_paused_one_catches_up);
     tcase_add_loop_test(tc, the_lag_is_kept_beyond_archive_days_for_the_retention_of_its_queue, 0,
                         2);
+    tcase_add_test(tc, the_lag_of_a_purge_is_kept_beyond_archive_days_until_its_bin_ends);
     tcase_add_test(tc, the_lag_is_kept_during_the_delay_of_its_queue);
     tcase_add_loop_test(tc, the_lag_is_kept_during_the_delay_of_its_publisher, 0, 2);
     tcase_add_test(tc, an_empty_queue_with_a_lag_is_not_deleted_as_unused);
