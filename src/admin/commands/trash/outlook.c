@@ -72,6 +72,16 @@ count_unkept(const struct queue *q, enum trash_cause cause)
     return count;
 }
 
+static bool
+has_unarchived_topic(const struct queue *q)
+{
+    const struct subscription *sub = subscription_first_of(q->state, slice_from_text(q->name));
+    for (; sub != NULL; sub = subscription_next_of(sub))
+        if (!topic_is_exchange(sub->topic) && sub->topic->settings[SETTING_ARCHIVE_MAX_BYTES] == 0)
+            return true;
+    return false;
+}
+
 struct removal
 command_plan_removal(const struct command *command, const struct queue *q, enum trash_cause cause)
 {
@@ -89,6 +99,7 @@ command_plan_removal(const struct command *command, const struct queue *q, enum 
         .has_definition = cause == TRASH_DELETED && trash_keeps_definition_of(q),
         .is_topic = q->topic != NULL,
         .is_dedicated = queue_is_topic_controlled(q),
+        .has_unarchived_topic = has_unarchived_topic(q),
         .unkept = count_unkept(q, cause),
         .is_callers = caller_may_restore(command, q),
     };
@@ -194,11 +205,13 @@ describe_queue(struct command *command, struct bytes *note, const struct removal
         return;
     if (note->size == 0)
         put_period(note, "the queue", removal);
-    bytes_put_text(note,
-                   removal->is_dedicated
-                       ? ". A restore also returns what its topic has archived meanwhile"
-                       : ". What is sent to the queue meanwhile is kept too, but not a message "
-                         "that reaches another queue");
+    if (!removal->is_dedicated)
+        bytes_put_text(note, ". What is sent to the queue meanwhile is kept too, but not a message "
+                             "that reaches another queue");
+    if (removal->has_unarchived_topic)
+        bytes_put_text(note, ". What a topic without an archive gets meanwhile is not kept");
+    else if (removal->is_dedicated)
+        bytes_put_text(note, ". A restore also returns what its topic has archived meanwhile");
 }
 
 static void

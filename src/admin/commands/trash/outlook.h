@@ -15,6 +15,7 @@ struct removal {
     bool has_definition; /* True if the trash keeps the queue's definition, once it keeps any. */
     bool is_topic;
     bool is_dedicated;
+    bool has_unarchived_topic; /* True if the queue subscribes to a topic without an archive. */
     /* The part of the queue's lag that no bin can keep. For a topic, the size of its archive. */
     uint64_t unkept;
     struct queue_counts counts; /* The sums of both queues before the removal. */

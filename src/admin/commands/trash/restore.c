@@ -30,7 +30,7 @@ struct restore {
     bool creates;  /* True if this command creates the target. */
     bool includes_dlq;
     uint64_t first;  /* The start of search.bins before the search has advanced it. */
-    uint64_t undone; /* The number of the bin if --bin names that of a purge or deletion, or 0. */
+    uint64_t undone; /* The number of the bin if --bin undoes a purge or deletion, or 0. */
     char causes[CAUSES_BYTES]; /* The result of list_mixed_causes(). */
     struct recreation recreation;
 };
@@ -126,7 +126,8 @@ plan(const struct command *command, struct restore *r, const struct queue *first
     const struct queue *target = state_queue_by_name(s, slice_from_text(source));
     const struct queue *home = find_home(command, bins, first);
     r->creates = target == NULL && home != NULL;
-    r->undone = o->bin != NULL && first->bin->cause >= TRASH_PURGED ? first->number : 0;
+    r->undone =
+        o->bin != NULL && (first->bin->cause >= TRASH_PURGED || r->creates) ? first->number : 0;
     r->includes_dlq = trash_keeps_definitions(s) && is_dedicated(target, home);
     if (r->includes_dlq)
         (void)snprintf(bins->sources[1], sizeof bins->sources[1], "%.*s" SUBSCRIPTION_DLQ_SUFFIX,
