@@ -12,6 +12,8 @@
 #include "rpc/reattach.h"
 #include "rpc/transaction.h"
 
+#define IS_RETURNED_SINCE 3 /* The format version with transaction_send.is_returned. */
+
 enum publish_form {
     PUBLISH_ABSENT,
     PUBLISH_PLAIN,
@@ -256,6 +258,8 @@ code_transaction(struct codec *c, struct transaction *t)
         code_publish(c, &t->sends[i].publish);
         if (t->has_send_results && code_has(c, 2, false))
             CODE(c, t->sends[i].is_kept);
+        if (t->reports_unroutable && code_has(c, IS_RETURNED_SINCE, false))
+            CODE(c, t->sends[i].is_returned);
         if (t->has_routes && !CODE_UP_TO(c, t->sends[i].is_lookup, t->is_plain_publish))
             code_blob(c, &t->sends[i].route);
         c->in.bad |= t->sends[i].target >= t->target_count || t->sends[i].publish.body == NULL;

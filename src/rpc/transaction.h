@@ -68,6 +68,8 @@ struct transaction_send {
     bool is_lookup;
     /* If set, the message enters the trash if it is unroutable (broker/publish/unroutable.h). */
     bool is_kept;
+    /* If set, its publisher is told if it is unroutable, so it is not kept for a deleted queue. */
+    bool is_returned;
     /* The queues that an exchange has selected for the message, as in a ROUTE record, or NULL. The
      * reply to a lookup sets it. In a commit, it replaces the bindings, or adds to them if one of the
      * queues is gone. The transaction owns the reference. */
@@ -102,8 +104,7 @@ struct transaction {
     bool has_send_results;
     /* If set, SEND_OVERFLOWED breaks the chain, unless its code is FAILURE_LENGTH_LIMIT. */
     bool is_overflow_fatal;
-    /* If set, the sender reports SEND_UNROUTABLE to its client, so no later reply may precede it.
-     * No send without is_kept is then kept for a deleted queue. */
+    /* If set, the sender reports SEND_UNROUTABLE to its client, so no later reply may precede it. */
     bool reports_unroutable;
     /* True if a send is a lookup or has a route. It needs has_send_results. */
     bool has_routes;

@@ -507,7 +507,7 @@ read_change(struct command *command, struct subscription_change *change, struct 
 }
 
 /* Stores the topic for the settings of a built-in exchange that has none yet. That of the default
- * exchange is an ordinary topic, so no client can use it as an exchange. Returns false if it has replied
+ * exchange is an ordinary topic, to which AMQP 0-9-1 clients cannot publish. Returns false if it has replied
  * to the command instead, which is then freed. */
 static bool
 store_builtin_exchange(struct command *command)

@@ -538,9 +538,9 @@ check_send(struct commit *x, uint32_t i)
         .route = send->route != NULL ? blob_slice(send->route) : slice_of(NULL, 0),
     };
     struct admission_result admission = {.result = SEND_UNROUTABLE};
-    send->publish.if_unroutable = send->is_kept              ? UNROUTABLE_KEEP
-                                  : x->t->reports_unroutable ? UNROUTABLE_RETURN
-                                                             : UNROUTABLE_DROP;
+    send->publish.if_unroutable = send->is_kept       ? UNROUTABLE_KEEP
+                                  : send->is_returned ? UNROUTABLE_RETURN
+                                                      : UNROUTABLE_DROP;
     route_clear_failed(x->b);
     if (lq != NULL)
         admission = admission_check(x->b, lq, &send->publish, &how);

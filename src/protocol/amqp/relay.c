@@ -94,6 +94,7 @@ amqp_relay_publish(struct amqp *a,
     parts->is_plain_publish = true;
     parts->has_send_results = attributes_have_exchange(publish->fields.attributes_kind);
     parts->reports_unroutable = parts->has_send_results && !link->transfer.is_settled;
+    parts->sends[0].is_returned = parts->reports_unroutable;
     a->stream->unconfirmed += link->transfer.is_settled;
     amqp_transaction_submit(a, link, parts);
 }

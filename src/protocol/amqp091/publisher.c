@@ -243,6 +243,12 @@ find_destination(struct amqp091_channel *ch, const struct amqp091_block *block)
         destination_put(d);
         return NULL;
     }
+    /* A topic with this name only has the settings of the default exchange. */
+    if (is_exchange && slice_equal_text(name, DEFAULT_EXCHANGE_NAME)) {
+        refuse(ch, FAILURE_NO_TOPIC, d);
+        destination_put(d);
+        return NULL;
+    }
     if (is_host) {
         d->target = (struct transaction_target){.is_optional = true};
         d->target.name_size = (uint16_t)snprintf(d->target.name, sizeof d->target.name,
@@ -424,8 +430,10 @@ add_send(struct transaction *t, const struct publish *p)
     t->reports_unroutable |= p->is_mandatory;
     t->is_overflow_fatal |= p->tag == 0 && !p->is_lookup;
     unsigned code = transaction_add_send(t, &p->destination->target, &p->fields);
-    if (code == 0)
+    if (code == 0) {
         t->sends[t->send_count - 1].is_kept = p->fields.fields.durability == 2 && !p->is_mandatory;
+        t->sends[t->send_count - 1].is_returned = p->is_mandatory;
+    }
     if (code == 0 && p->is_lookup)
         t->has_routes = t->sends[t->send_count - 1].is_lookup = true;
     return code == 0 && p->route != NULL ? transaction_add_route(t, p->route) : code;
@@ -478,10 +486,6 @@ fill_request(struct amqp091 *a, struct transaction *t)
     do {
         struct publish *p = publish_of(list_first(&publisher->unsent));
         if (t->size_bytes > 0 && (is_commit(p) || is_requeue(p) != has_requeues))
-            break;
-        /* The flag reports_unroutable applies to all sends of a request. */
-        if (t->send_count > 0 && p->link == NULL && !p->is_lookup &&
-            p->is_mandatory != t->reports_unroutable)
             break;
         has_requeues = is_requeue(p);
         t->is_plain_publish = !is_commit(p);
