@@ -405,6 +405,8 @@ drop_unroutable(struct broker *b, struct message *m)
     if (exchange != NULL)
         exchange->totals.unroutable++;
     work_charge(b, WORK_DECISION_STEPS);
+    if (successor_keep_for_deleted(b, m))
+        return;
     batch_begin(b, false);
     message_remove(b->state, m, REMOVED_UNROUTABLE);
     batch_add_message(b, from, RECORD_DLQ_DELETE, &fields);

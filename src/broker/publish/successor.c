@@ -6,6 +6,8 @@
 #include "broker/core/internal.h"
 #include "broker/delivery/forwarded.h"
 #include "broker/publish/publish.h"
+#include "broker/publish/trash/deleted_routes.h"
+#include "broker/publish/unroutable.h"
 #include "broker/tenant/publish_rate.h"
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/fanout.h"
@@ -316,6 +318,24 @@ build(const struct broker *b,
     return forwarding_release(f, delay_ms, ret);
 }
 
+static struct forwarding
+forwarding_of(const struct message *m,
+              const struct forward_target *target,
+              uint8_t publisher_id[PUBLISHER_ID_BYTES])
+{
+    return (struct forwarding){&m->id,
+                               m->body,
+                               &m->fields,
+                               name_of(m->queue),
+                               m->dead_reason,
+                               m->dead_ms,
+                               .was_moved = m->delivery.renewed_secs != 0,
+                               .has_new_key = target->has_key,
+                               .origin = slice_from_text(m->queue->name),
+                               .is_returned = origin_is_returned(m),
+                               .publisher_id = outcome_publisher_id(m, publisher_id)};
+}
+
 bool
 successor_is_wanted(const struct message *m)
 {
@@ -336,17 +356,7 @@ successor_admit(struct broker *b,
         !forward_target_get(q->name, metadata_slice(q->metadata), &target))
         return SUCCESSOR_NONE;
     uint8_t publisher_id[PUBLISHER_ID_BYTES];
-    struct forwarding forwarding = {&m->id,
-                                    m->body,
-                                    &m->fields,
-                                    name_of(q),
-                                    m->dead_reason,
-                                    m->dead_ms,
-                                    .was_moved = m->delivery.renewed_secs != 0,
-                                    .has_new_key = target.has_key,
-                                    .origin = slice_from_text(q->name),
-                                    .is_returned = origin_is_returned(m),
-                                    .publisher_id = outcome_publisher_id(m, publisher_id)};
+    struct forwarding forwarding = forwarding_of(m, &target, publisher_id);
     bool is_repeated = forwarding_is_repeated(&forwarding);
     bool is_by_names = target.exchange.size == 0 && forwarding_has_copies(&forwarding);
     struct survey survey = {b,
@@ -415,4 +425,33 @@ successor_publish(struct broker *b, struct message *m, struct successor *s)
             dispatch_soon(b, s->to);
     }
     batch_unpin(b);
+}
+
+/* A route that needs a declared queue is left out, because the deleted queue may not have been one. */
+bool
+successor_keep_for_deleted(struct broker *b, struct message *m)
+{
+    struct forward_target target;
+    if (!deleted_routes_exist(b) ||
+        !forward_target_get(m->queue->name, metadata_slice(m->queue->metadata), &target) ||
+        needs_declared(m->queue, &target))
+        return false;
+    uint8_t publisher_id[PUBLISHER_ID_BYTES];
+    struct forwarding forwarding = forwarding_of(m, &target, publisher_id);
+    struct publish_fields publish = {};
+    char name[STORED_NAME_BYTES + 1];
+    if (!target.has_key)
+        target.key = forwarding_routing_key(&forwarding);
+    const struct slice to = forward_target_name(&target, name);
+    const struct queue *found = state_queue_by_name(b->state, to);
+    if (found != NULL && !topic_is_exchange(found))
+        return false;
+    work_charge(b, WORK_DECISION_STEPS + forwarding_cost_bytes(&forwarding) / WORK_STEP_BYTES);
+    if (build(b, m, &forwarding, &target, &publish) != ST_OK)
+        return false;
+    batch_pin(b);
+    bool is_kept = unroutable_keep_successor(b, m, to, payer_of(b->state, m), &publish);
+    batch_unpin(b);
+    blob_put(publish.body);
+    return is_kept;
 }

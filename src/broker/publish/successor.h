@@ -51,6 +51,10 @@ enum successor_verdict successor_admit(struct broker *b,
  * may have been admitted in between. Takes ownership of s->publish.body. */
 void successor_publish(struct broker *b, struct message *m, struct successor *s);
 
+/* Call it for a resident dead letter after SUCCESSOR_DROPPED. If a deleted queue would have received
+ * its successor, replaces m with that message in the queue's bin and returns true. */
+bool successor_keep_for_deleted(struct broker *b, struct message *m) MUST_USE;
+
 /* Returns false if the dead letter m is never forwarded, because it is corrupt or an operator has
  * dead-lettered it. */
 bool successor_is_wanted(const struct message *m);

@@ -185,6 +185,21 @@ open_bins(struct stray *m, const struct tenant *tenant, bool is_shared)
 
 /* --- Storing the message --- */
 
+static void
+store(const struct stray *m, const struct tenant *tenant, struct publish_fields *publish)
+{
+    /* The address of `publish` tells the publisher's node which of its bodies the record has. */
+    struct blob *body = publish->body;
+    for (uint32_t i = 0; i < m->count; i++) {
+        uint64_t required_batch;
+        publish->fields.durability =
+            publish->fields.durability == 0 ? 1 : publish->fields.durability;
+        publish->body = blob_get(body);
+        (void)publish_message(m->b, leader_queue_use(m->bins[i]), tenant, publish, &required_batch);
+    }
+    publish->body = body;
+}
+
 void
 unroutable_keep(struct broker *b,
                 struct slice target,
@@ -195,16 +210,29 @@ unroutable_keep(struct broker *b,
     stray_init(&m, b, target, publish);
     open_bins(&m, tenant, false);
     stray_fini(&m);
-    /* The address of `publish` tells the publisher's node which of its bodies the record has. */
-    struct blob *body = publish->body;
-    for (uint32_t i = 0; i < m.count; i++) {
-        uint64_t required_batch;
-        publish->fields.durability =
-            publish->fields.durability == 0 ? 1 : publish->fields.durability;
-        publish->body = blob_get(body);
-        (void)publish_message(b, leader_queue_use(m.bins[i]), tenant, publish, &required_batch);
-    }
-    publish->body = body;
+    store(&m, tenant, publish);
+}
+
+bool
+unroutable_keep_successor(struct broker *b,
+                          struct message *original,
+                          struct slice target,
+                          const struct tenant *tenant,
+                          struct publish_fields *publish)
+{
+    struct stray m;
+    stray_init(&m, b, target, publish);
+    open_bins(&m, tenant, false);
+    stray_fini(&m);
+    if (m.count == 0)
+        return false;
+    struct leader_queue *from = leader_queue_use(original->queue);
+    const struct record_message fields = {.id = original->id, .removal = REMOVED_MOVED};
+    message_remove(b->state, original, REMOVED_MOVED);
+    batch_add_message(b, from, RECORD_DLQ_DELETE, &fields);
+    b->pager.in_window.later_bytes += (uint64_t)m.count * publish->body->size;
+    store(&m, tenant, publish);
+    return true;
 }
 
 bool

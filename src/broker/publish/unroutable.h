@@ -14,6 +14,7 @@
 #include "rpc/rpc.h"
 
 struct broker;
+struct message;
 struct queue;
 struct tenant;
 
@@ -23,6 +24,14 @@ void unroutable_keep(struct broker *b,
                      struct slice target,
                      const struct tenant *tenant,
                      struct publish_fields *publish);
+
+/* Works like unroutable_keep() for the successor of the resident dead letter `original`, and any target.
+ * If a deleted queue's bin takes it, deletes the dead letter as forwarded and returns true. */
+bool unroutable_keep_successor(struct broker *b,
+                               struct message *original,
+                               struct slice target,
+                               const struct tenant *tenant,
+                               struct publish_fields *publish);
 
 /* Adds the bins that keep a message of this exchange to the latest route, which must be empty. Returns
  * true if there are any. */

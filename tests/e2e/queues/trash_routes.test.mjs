@@ -65,6 +65,8 @@ for (const [type, { pattern, key, other, args }] of Object.entries(ROUTES)) {
     await send("persistent", PERSISTENT);
     if (other || args) await publish(ch, exchange, other ?? key, "for nobody");
     assert.equal((await problemsOf(queue)).length, 1);
+    const sequel = (await binsOf(queue)).at(-1).bin;
+    assert.equal((await t.json(`trash restore --bin ${sequel} --dry-run`)).earlier.messages, 1);
     await t.json(undo);
     await send("after");
     assert.deepEqual(await takeAll(ch, queue), ["before", "transient", "also transient", "persistent", "after"]);
@@ -85,12 +87,33 @@ test("each deleted queue gets a copy, also behind another exchange, in a transac
   const second = await remove("queue delete right");
   const tx = await openChannel(await connection(), { confirms: false });
   await tx.rpc(5898250, {}, 5898251); // tx.select
+  tx.publish("outer", "", Buffer.from("returned"), { mandatory: true });
   tx.publish("outer", "", Buffer.from("committed"));
   await tx.rpc(5898260, {}, 5898261); // tx.commit
   await t.json("pub --topic outer native");
   for (const { undo } of [first, second]) await t.json(undo);
   assert.deepEqual(await takeAll(ch, "left"), ["committed", "native"]);
   assert.deepEqual(await takeAll(ch, "right"), ["reaches right", "committed", "native"]);
+});
+
+test("the undo returns the delayed and expired messages that were forwarded to the deleted queue", async () => {
+  const ch = await open();
+  await ch.assertExchange("later", "x-delayed-message", { arguments: { "x-delayed-type": "fanout" } });
+  await ch.assertQueue("due");
+  await ch.bindQueue("due", "later", "");
+  await ch.assertQueue("retry", { messageTtl: 1, deadLetterExchange: "", deadLetterRoutingKey: "due" });
+  const { undo } = await remove("queue delete due");
+  const sends = [
+    () => publish(ch, "later", "", "delayed", { headers: { "x-delay": 50 } }),
+    () => publish(ch, "", "retry", "expired", PERSISTENT),
+  ];
+  for (const [i, send] of sends.entries()) {
+    await send();
+    await until(async () => (await t.json(`${undo} --dry-run`)).moved === i + 1, 20000);
+  }
+  await t.json(undo);
+  assert.deepEqual(await takeAll(ch, "due"), ["delayed", "expired"]);
+  assert.deepEqual(await binsOf("retry"), []);
 });
 
 test("a mistyped name causes one notification, and a warning whose advice restores the messages", async () => {
@@ -130,6 +153,7 @@ for (const exchange of ["", "amq.direct", "jobs"]) {
       (await binsOf(source)).map(({ messages }) => messages),
       [1],
     );
+    await assert.rejects(publish(ch, "amq.default", "nobody", "third"));
   });
 }
 
@@ -208,4 +232,9 @@ test("a restore says so if a part of the lag has left the archive", async () => 
 test("the question counts the messages that cannot return", async () => {
   await t.publish(await t.pair("counted"), numbered(7));
   assert.match((await t.ctl("topic delete counted-topic --dry-run")).out, /the 7 messages in its archive cannot be/);
+  assert.match((await t.ctl("subscription delete counted --dry-run")).out, /returns what its topic has archived/);
+  await t.json("topic set counted-topic archive-max-bytes=0 --yes");
+  const { out } = await t.ctl("subscription delete counted --dry-run");
+  assert.match(out, /What a topic without an archive gets meanwhile is not kept/);
+  assert.doesNotMatch(out, /has archived/);
 });

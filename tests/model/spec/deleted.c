@@ -104,7 +104,8 @@ deleted_keep_sent(const struct content *c,
     for (const struct lost_route *route = routes; route != NULL; route = route->next) {
         const struct binding *b = &route->binding;
         bool is_reached = b->from != NULL ? (visited & b->from->bit) != 0
-                                          : c->m->by == BY_AMQP091 && names_queue(c, target, b->to);
+                                          : (c->m->by == BY_AMQP091 || !is_certain) &&
+                                                names_queue(c, target, b->to);
         /* The exchange may have been created again with another type. */
         possible |= is_reached ? b->to->bit : 0;
         if (is_reached && route->is_promised && is_certain && has_space() &&

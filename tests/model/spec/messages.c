@@ -787,6 +787,8 @@ pass_on(struct copy *c, const struct observation *o)
     bool is_move = target == NULL || strcmp(target->name, o->target) != 0;
     if (is_move)
         target = target_of(c, TO_MOVE);
+    if (c->state == DEAD && keep_successor(c))
+        return;
     if (c->state == DEAD) {
         REQUIRE(c->is_forwarded && may_forward(c), "Owed",
                 "%s has forwarded message %u to no queue", q->name, SERIAL(c));

@@ -285,6 +285,19 @@ is_unroutable_drop(const struct copy *c, bool is_certain)
 }
 
 bool
+keep_successor(const struct copy *c)
+{
+    if (!c->is_forwarded || !is_unroutable_drop(c, false))
+        return false;
+    const struct content successor = successor_of(c);
+    const struct object *to = c->queue->exchange;
+    uint32_t visited = 0;
+    (void)destinations(to, &successor, successor.route, &visited);
+    return deleted_keep_sent(&successor, to->name[0] == '\0' ? object_named(successor.route) : to,
+                             visited, false) != SENT_IS_NOT_KEPT;
+}
+
+bool
 may_be_stuck(const struct copy *c)
 {
     if (c->queue->exchange == NULL || !c->is_forwarded || !must_forward(c))

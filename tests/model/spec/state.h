@@ -511,6 +511,8 @@ bool must_forward(const struct copy *c);
 bool is_unroutable_drop(const struct copy *c, bool is_certain);
 /* Returns true if a dead letter may have no destination now, or one that can be full. */
 bool may_be_stuck(const struct copy *c);
+/* Returns true if the dead letter reaches no queue, and may be kept for a deleted one instead. */
+bool keep_successor(const struct copy *c);
 /* Publishes the successor of a dead letter to its queue's dead-letter exchange. */
 void publish_successor(const struct copy *c, uint64_t forwarding);
 /* Records the obligation to put a message into q, and returns it. */

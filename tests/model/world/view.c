@@ -318,7 +318,8 @@ view_check(void)
     QUEUE_AND_BIN_FOREACH (q, s) {
         check_messages(q);
         read_ledgers(q, departures);
-        if (q->bin != NULL) /* A bin also counts the messages that it could not take. */
+        /* These bins also count the sends and the lags that they could not take. */
+        if (q->bin != NULL && (q->bin->cause == TRASH_UNROUTABLE || q->bin->notes != NULL))
             view_of(q->number)->departures[LEFT_LOST] =
                 max_u64(view_of(q->number)->departures[LEFT_LOST], departures[LEFT_LOST]);
         if (s == world->leader &&

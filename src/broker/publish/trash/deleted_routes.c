@@ -60,6 +60,13 @@ update_index(struct broker *b)
         routes->rebuild_bytes = 2 * routes->entries.size + SPARE_BYTES;
 }
 
+bool
+deleted_routes_exist(struct broker *b)
+{
+    update_index(b);
+    return b->deleted_routes.entries.size > 0;
+}
+
 void
 deleted_routes_fini(struct deleted_routes *routes)
 {
@@ -135,8 +142,7 @@ deleted_route_add_bound(struct broker *b,
                         struct filter_view *view,
                         struct deleted_route *route)
 {
-    update_index(b);
-    if (b->deleted_routes.entries.size == 0)
+    if (!deleted_routes_exist(b))
         return;
     struct passage p = {.exchanges = {exchange}, .count = 1};
     for (uint32_t i = 0; i < p.count; i++) {

@@ -28,6 +28,9 @@ struct deleted_route {
     const struct queue *bins[DELETED_ROUTE_QUEUES];
 };
 
+/* Returns false if no deleted queue can be found. */
+bool deleted_routes_exist(struct broker *b);
+
 /* Adds the deleted queue with this stored name to the route, if there is one. */
 void deleted_route_add_name(struct broker *b, struct slice name, struct deleted_route *route);
 
