@@ -312,6 +312,8 @@ struct queue {
     /* True while an operator has paused delivery. This is independent of a subscription's
      * own pause, which stops it from receiving the messages of its topic. */
     bool is_paused;
+    /* True if the queue was removed from the state but is still referenced (`pins`). */
+    bool is_deleted;
     struct queue_fence fence; /* The state of a move to another cluster (queue/fence.h). */
     uint32_t forward_hash;    /* The key of in_forwarders. */
     /* The tags and stored attributes (queue/metadata_fields.h), or NULL if there are none. */
@@ -368,8 +370,6 @@ struct queue {
     bool is_transient;
     bool stops_ttl;  /* True if the metadata has METADATA_STOPS_TTL. */
     uint8_t purpose; /* An enum queue_purpose (base/reserved_name.h). */
-    /* True if the queue was removed from the state but is still referenced (`pins`). */
-    bool is_deleted;
     struct daily_tasks daily_tasks;
     /* The generation number of the last snapshot that has written the queue's own
      * fields or must skip the queue. */
