@@ -599,7 +599,7 @@ handle_backup_stream(struct command *command)
     archive_pin_all(n->replica, &b->source->pins[STORE_ARCHIVE]);
     n->backup = b;
     /* Only the leader knows whether an access key is still valid. */
-    if (command->login == NULL && strcmp(node_membership(n), "standby") == 0)
+    if (command->login == NULL && rlog_is_standby(replica_rlog(n->replica)))
         begin_local(b);
     else
         announce(b);
