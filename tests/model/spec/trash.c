@@ -115,6 +115,11 @@ see_entry(const struct observation *o)
     REQUIRE(t->causes & BIT_OF(o->cause), "Honest",
             "message %u of %s is in the trash with the wrong cause %d", o->serial, o->queue,
             o->cause);
+    /* A message that has reached no queue keeps its publisher's delay. */
+    const uint64_t delay_ms = t->copy.content.m->delay_ms;
+    if (o->cause == BIN_UNROUTABLE && !o->is_dead)
+        t->copy.ready_ms =
+            delay_ms == NEVER ? o->ready_ms : MIN_OF(o->ready_ms, model.now_ms + delay_ms);
     t->copy.first_id = o->first_id;
     t->causes = BIT_OF(o->cause);
     t->bin = o->bin;
