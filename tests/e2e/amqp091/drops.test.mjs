@@ -166,6 +166,7 @@ test("a restored queue keeps its expired messages for a destination that is rest
   await until(() => show("early").dead_letter === 3);
   ctl("backup --yes", file);
   for (const queue of ["early", "late"]) ctl(`queue delete ${queue} --yes`);
+  ctl("trash delete late --all --yes"); // Its bin would get the new message.
   ctl("queue restore early", file);
   await fill("early", 1);
   await until(() => show("early").ledger.unroutable > 0);
