@@ -289,8 +289,10 @@ keep_successor(const struct copy *c)
 {
     if (!c->is_forwarded || !is_unroutable_drop(c, false))
         return false;
-    const struct content successor = successor_of(c);
+    struct content successor = successor_of(c);
     const struct object *to = c->queue->exchange;
+    if (!script_is_holding(c->queue->name))
+        successor.forwarding = 1; /* Its number is not observed. */
     uint32_t visited = 0;
     (void)destinations(to, &successor, successor.route, &visited);
     return deleted_keep_sent(&successor, to->name[0] == '\0' ? object_named(successor.route) : to,
