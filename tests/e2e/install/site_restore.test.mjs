@@ -80,7 +80,7 @@ test("the first node of a cluster that has grown does not create another one aft
   // An installation that was interrupted before it created the data can be repeated.
   must(`rm -rf ${data(first)} ${first}/etc/holdfast/server.pem; ${installOn(first)}`);
   start(first);
-  await succeeds(`${ctl} --timeout 1 queue create kept`);
+  await succeeds(`${ctl} --timeout 1 queue declare kept`);
   for (const [i, host] of later.entries()) {
     must(`${ctl} setup invite ${host} --dir grown; ${installOn(host)}`);
     start(host);
@@ -320,7 +320,7 @@ test("a node that is restored a second time does not vote until it has caught up
   must(`rm -r ${c}/*; ${install(c, "cat late")}`);
   start(c);
   await logged(c, "node.empty_data_dir");
-  await until(() => sh(`holdfastctl --socket ${data(c)}/control.sock --timeout 1 queue create later`).status === 0);
+  await until(() => sh(`holdfastctl --socket ${data(c)}/control.sock --timeout 1 queue declare later`).status === 0);
   must(`holdfastctl setup invite ${old}`);
   const invited = JSON.parse(read(`holdfast-cluster/${old}.bundle`));
   assert.deepEqual([invited.backup, /resident-bytes=4KiB/.test(invited.settings)], ["", true]);
@@ -353,7 +353,7 @@ test("the available nodes start if the restore lists only them", async (t) => {
     must(`rm -r ${data(host)}; ${prefix} holdfastctl restore late --config ${config(host)}`);
     start(host, prefix);
   }
-  await until(() => sh(`holdfastctl --socket ${data(c)}/control.sock --timeout 1 queue create fewer`).status === 0);
+  await until(() => sh(`holdfastctl --socket ${data(c)}/control.sock --timeout 1 queue declare fewer`).status === 0);
 });
 
 test("root leaves only files of the node's user", asRoot, async () => {
