@@ -676,11 +676,31 @@ end_withdrawn_job(void)
     return true;
 }
 
+/* Cancels a job whose receiver stays silent, so that only a timer can end its run. */
+static void
+withdraw_leased_job(void)
+{
+    const struct object *q = object_named(some_plain_queue());
+    unsigned job = 1 + below(draw.burst);
+    if (compare_is_on() || !is_ordinary(q))
+        return;
+    play_new_line("sqs receive %s count=1 lease=5", q->name);
+    EACH_COPY (c, q)
+        if (c->state == IN_FLIGHT && c->content.job != 0)
+            job = c->content.job;
+    play_new_line("ctl job cancel %u --queue %s --in-flight", job, q->name);
+    play_new_line("wait %u", 1 + below(10));
+}
+
 void
 change_job(void)
 {
     if (below(3) == 0 && end_withdrawn_job())
         return;
+    if (below(8) == 0) {
+        withdraw_leased_job();
+        return;
+    }
     const struct object *q = object_named(some_queue());
     const struct copy *c = some_copy(q, below(3) == 0 ? IN_FLIGHT : WAITING);
     const char *verb = one_of("cancel cancel reschedule reschedule show");

@@ -176,6 +176,9 @@ change_settings(struct object *o, const struct line *l)
             (SETTING_TABLE[id].alias != NULL &&
              (text = line_text(l, SETTING_TABLE[id].alias)) != NULL))
             o->settings[id] = parse_value(id, text);
+    /* Format version 1 stores key-limit=1 as the default. */
+    if (!model.has_trash && o->settings[KEY_LIMIT] == 1)
+        o->settings[KEY_LIMIT] = AUTO;
     if ((text = line_text(l, "dead-letter-queue")) != NULL)
         set_dead_letter_queue(o, text);
     if ((text = line_text(l, "RedrivePolicy")) != NULL) {

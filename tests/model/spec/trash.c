@@ -244,13 +244,23 @@ may_merge(const struct copy *c)
     return has_twin(c);
 }
 
+/* A purge can move two copies of one message into a bin. Their due times tell them apart. */
+static struct trashed **
+find_kept(const struct observation *o)
+{
+    struct trashed **found = NULL;
+    for (struct trashed **at = &kept; *at != NULL; at = &(*at)->next)
+        if ((*at)->bin == o->bin && (*at)->copy.first_id == o->first_id &&
+            (found == NULL || (*at)->copy.ready_ms == o->ready_ms))
+            found = at;
+    return found;
+}
+
 static void
 see_exit(const struct observation *o)
 {
-    struct trashed **at = &kept;
-    while (*at != NULL && ((*at)->bin != o->bin || (*at)->copy.first_id != o->first_id))
-        at = &(*at)->next;
-    REQUIRE(*at != NULL, "Faithful", "the trash does not have message %u", o->serial);
+    struct trashed **at = find_kept(o);
+    REQUIRE(at != NULL, "Faithful", "the trash does not have message %u", o->serial);
     struct trashed *t = take(at);
     if (o->removal == LEFT_MOVED)
         restore(t, object_named(o->target));
