@@ -6,6 +6,7 @@
 #include "admin/args.h"
 #include "admin/commands/table.h"
 #include "backup/recovery_plan.h"
+#include "base/minmax.h"
 #include "node/members.h"
 #include "raft/rlog.h"
 #include "replica/standby.h"
@@ -56,24 +57,34 @@ check_node(struct command *command, const struct rlog_status *log)
     return false;
 }
 
-/* The recovery commits the entries that are not applied yet, so the point is the end of the log.
- * They may be those of a deposed leader, so only the applied ones prove that nothing is missing. */
+/* Returns the point of the entry `index`, or that of the state if that is later. */
 static struct recovery_point
-find_point(const struct command *command, const struct rlog_status *log)
+point_at(const struct command *command, const struct rlog_status *log, uint64_t index)
 {
-    const struct node *n = command->node;
     struct recovery_point point = recovery_point_of(command_state(command));
     struct rlog_entry entry = {.type = RLOG_CHANGE};
-    point.index = log->last_index;
-    for (uint64_t i = log->last_index; i > log->applied_index && entry.type != RLOG_COMMAND; i--) {
-        if (!rlog_read_unapplied(replica_rlog(n->replica), i, &entry))
+    point.index = max_u64(point.index, index);
+    for (uint64_t i = index; i > log->applied_index && entry.type != RLOG_COMMAND; i--) {
+        if (!rlog_read_unapplied(replica_rlog(command->node->replica), i, &entry))
             break; /* The node stops. */
         if (entry.type == RLOG_COMMAND)
             recovery_point_advance(&point, rlog_payload(&entry));
         blob_put(entry.blob);
     }
+    return point;
+}
+
+/* The recovery commits the entries that are not applied yet, so the point is the end of the log.
+ * They may be those of a deposed leader, so only committed ones prove that nothing is missing. */
+static struct recovery_point
+find_point(const struct command *command, const struct rlog_status *log)
+{
+    const struct node *n = command->node;
+    uint64_t commit = min_u64(disk_rlog(n->disk)->found.commit, log->last_index);
+    struct recovery_point point = point_at(command, log, log->last_index);
     if (n->startup.is_replaying || point.complete_ms == 0)
-        recovery_plan_estimate(&point, disk_rlog(n->disk)->found.commit, n->config->election_ms);
+        recovery_plan_estimate(&point, commit, n->config->election_ms);
+    point.complete_ms = max_u64(point.complete_ms, point_at(command, log, commit).time_ms);
     return point;
 }
 
