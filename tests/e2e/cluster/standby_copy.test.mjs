@@ -72,6 +72,7 @@ test("the lag includes the whole outage, also for a leader that has started sinc
 
 test("the lag includes the whole outage after all voters were down together", SLOW, async () => {
   const { complete_as_of_ms: asOfMs } = await seen(1);
+  await until(() => [1, 2, 3].every((id) => statSync(s.path(`node${id}/data/standby-outages`)).size > 0));
   for (const id of ["1", "2", "3"]) await s.cluster.command("kill", id);
   for (const id of ["1", "2", "3"]) await s.cluster.command("start", id);
   const outageMs = Date.now() - cutMs;
