@@ -178,10 +178,10 @@ struct publish_fields {
     bool replaces_job;
     /* True if the message comes from a holding queue, so that no exchange delays it again. Only the
      * broker sets it. */
-    bool is_released;
-    uint8_t if_unroutable; /* An enum if_unroutable. Only the broker sets it. */
+    bool is_released : 1;
     /* True if the job that the message replaces is in flight. Only the broker sets it. */
-    bool replaces_started_job;
+    bool replaces_started_job : 1;
+    uint8_t if_unroutable; /* An enum if_unroutable. Only the broker sets it. */
     /* The delivery time in ms since 1970, from which the broker computes the delay, or 0. */
     uint64_t deliver_at_ms;
     /* Lets the broker recognize a retried publish. The client supplies `seq`, the
