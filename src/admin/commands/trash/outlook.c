@@ -18,17 +18,16 @@
 #include <stdio.h>
 
 #define EARLIER_BINS_NAMED 10
+#define QUOTED(x)          #x
+#define DIGITS_OF(number)  QUOTED(number)
 
 const char *
 command_put_missing_trash(const struct command *command, struct json_writer *w)
 {
-    static char text[128];
+    const char *text = "deleted messages cannot be restored until the trash is enabled with "
+                       "'holdfastctl cluster format-version " DIGITS_OF(FORMAT_VERSION_CURRENT) "'";
     if (trash_is_enabled(command_state(command)))
         return "";
-    (void)snprintf(text, sizeof text,
-                   "deleted messages cannot be restored until the trash is enabled with "
-                   "'holdfastctl cluster format-version %d'",
-                   FORMAT_VERSION_CURRENT);
     json_put_string(w, "trash_note", text);
     return text;
 }
