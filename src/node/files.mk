@@ -8,7 +8,7 @@ src_node_libnode_a_SOURCES = \
 	src/node/disk.c \
 	src/node/http_endpoints.c src/node/http_endpoints.h \
 	src/node/iteration_watch.c src/node/iteration_watch.h \
-	src/node/keeper.c src/node/keeper.h \
+	src/node/copy_worker.c src/node/copy_worker.h \
 	src/node/keyring.c src/node/keyring.h \
 	src/node/members.c src/node/members.h \
 	src/node/memory_watch.c \

@@ -12,9 +12,9 @@
 #include "metrics/metrics.h"
 #include "net/flows.h"
 #include "net/net.h"
+#include "node/copy_worker.h"
 #include "node/diagnostics.h"
 #include "node/iteration_watch.h"
-#include "node/keeper.h"
 #include "node/keyring.h"
 #include "node/progress.h"
 #include "node/sd_notify.h"
@@ -93,7 +93,7 @@ struct node {
     uv_signal_t signals[3];
     struct disk *disk;
     struct store_thread *stores[STORE_KINDS];
-    struct node_keeper keeper;
+    struct node_copy_worker copy_worker;
     struct replica *replica;
     struct cluster *cluster;
     struct net *net;

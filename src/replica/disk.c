@@ -100,7 +100,7 @@ bool
 replica_is_snapshot_due(const struct replica *r)
 {
     const struct snapshotter *m = &r->snapshotter;
-    if (r->now_ms < r->snapshot_retry_ms || r->standby.running == KEEPER_KEEP)
+    if (r->now_ms < r->snapshot_retry_ms || r->standby.running == COPY_STEP_KEEP)
         return false;
     if (snapshotter_is_due(m, r->rlog, r->state) || is_snapshot_requested(r))
         return true;

@@ -332,7 +332,7 @@ replica_open(const struct replica_options *options,
     r->restore.opened_ms = own_wall_ms;
     r->restore.replay_bytes = rlog_log_bytes(r->rlog);
     r->restore.is_open = true;
-    standby_open(r, &options->keeper);
+    standby_open(r, &options->copy_worker);
     *ret_replica = r;
     return ST_OK;
 }

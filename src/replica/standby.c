@@ -1,4 +1,4 @@
-/* Follows the stores' reports and the held snapshots, and chooses the keeper's next step. */
+/* Follows the stores' reports and the held snapshots, and selects the next step of the copy. */
 #include "replica/standby.h"
 
 #include "base/minmax.h"
@@ -54,12 +54,12 @@ last_entry_ms(struct replica *r)
 }
 
 void
-standby_open(struct replica *r, const struct keeper *keeper)
+standby_open(struct replica *r, const struct copy_worker *copy_worker)
 {
     struct standby *s = &r->standby;
-    *s = (struct standby){.keeper = *keeper,
-                          .is_marked = keeper->is_marked,
-                          .kept_ms = keeper->kept_ms,
+    *s = (struct standby){.copy_worker = *copy_worker,
+                          .is_marked = copy_worker->is_marked,
+                          .kept_ms = copy_worker->kept_ms,
                           .polls = {1, 1}};
     if (s->is_marked)
         s->opened_ms = last_entry_ms(r);
@@ -83,38 +83,38 @@ standby_restored(struct replica *r)
         r->standby.polls[kind] = r->stores[kind].polls + 1;
 }
 
-/* --- The keeper --- */
+/* --- Steps of the copy --- */
 
 static void
-begin(struct replica *r, enum keeper_step step, uint64_t as_of_ms)
+begin(struct replica *r, enum copy_step step, uint64_t as_of_ms)
 {
     struct standby *s = &r->standby;
-    if (s->running != KEEPER_NONE || r->now_ms < s->retry_ms)
+    if (s->running != COPY_STEP_NONE || r->now_ms < s->retry_ms)
         return;
     s->running = step;
     s->running_ms = as_of_ms;
-    s->keeper.begin(s->keeper.ctx, step, as_of_ms);
+    s->copy_worker.begin(s->copy_worker.ctx, step, as_of_ms);
 }
 
 static void
 collect_step(struct replica *r)
 {
     struct standby *s = &r->standby;
-    enum keeper_step step = s->running;
-    enum status st = step == KEEPER_NONE ? ST_AGAIN : s->keeper.poll(s->keeper.ctx);
+    enum copy_step step = s->running;
+    enum status st = step == COPY_STEP_NONE ? ST_AGAIN : s->copy_worker.poll(s->copy_worker.ctx);
     if (st == ST_AGAIN)
         return;
-    s->running = KEEPER_NONE;
-    s->lacks_space_to_keep = step == KEEPER_KEEP && st == ST_FULL;
-    if (step == KEEPER_MARK && st == ST_FULL && s->is_complete && s->kept_ms != 0) {
-        begin(r, KEEPER_DELETE, s->kept_ms);
+    s->running = COPY_STEP_NONE;
+    s->lacks_space_to_keep = step == COPY_STEP_KEEP && st == ST_FULL;
+    if (step == COPY_STEP_MARK && st == ST_FULL && s->is_complete && s->kept_ms != 0) {
+        begin(r, COPY_STEP_DELETE, s->kept_ms);
     } else if (st != ST_OK) {
         s->retry_ms = s->lacks_space_to_keep ? 0 : r->now_ms + RETRY_MS;
-    } else if (step == KEEPER_MARK || step == KEEPER_UNMARK) {
-        s->is_marked = step == KEEPER_MARK;
+    } else if (step == COPY_STEP_MARK || step == COPY_STEP_UNMARK) {
+        s->is_marked = step == COPY_STEP_MARK;
     } else {
-        s->kept_ms = step == KEEPER_KEEP ? s->running_ms : 0;
-        replica_log(r, step == KEEPER_KEEP ? "standby.copy_kept" : "standby.copy_deleted",
+        s->kept_ms = step == COPY_STEP_KEEP ? s->running_ms : 0;
+        replica_log(r, step == COPY_STEP_KEEP ? "standby.copy_kept" : "standby.copy_deleted",
                     "as_of_ms=%llu", (unsigned long long)s->running_ms);
     }
 }
@@ -133,7 +133,7 @@ bool
 standby_must_prepare(const struct replica *r)
 {
     const struct standby *s = &r->standby;
-    return standby_is_self(r) || s->is_marked || s->running != KEEPER_NONE;
+    return standby_is_self(r) || s->is_marked || s->running != COPY_STEP_NONE;
 }
 
 /* Returns true if the complete state is kept, or must be given up. */
@@ -154,7 +154,7 @@ keep(struct replica *r)
     if (log.stored_index == log.last_index) {
         snapshotter_cancel(&r->snapshotter, r->rlog);
         s->kept_index = log.last_index;
-        begin(r, KEEPER_KEEP, current_ms(r));
+        begin(r, COPY_STEP_KEEP, current_ms(r));
     }
     return false;
 }
@@ -163,7 +163,7 @@ bool
 standby_prepare_install(struct replica *r)
 {
     struct standby *s = &r->standby;
-    if (s->running != KEEPER_NONE || (s->is_complete && !keep(r)))
+    if (s->running != COPY_STEP_NONE || (s->is_complete && !keep(r)))
         return false;
     become_incomplete(r);
     s->min_index = r->last_applied + 1;
@@ -249,14 +249,14 @@ delete_if_due(struct replica *r)
     if (!s->is_complete)
         log_no_space(r);
     s->short_ms = 0;
-    begin(r, KEEPER_DELETE, s->kept_ms);
+    begin(r, COPY_STEP_DELETE, s->kept_ms);
 }
 
 void
 standby_watch(struct replica *r)
 {
     struct standby *s = &r->standby;
-    if (s->keeper.begin == NULL)
+    if (s->copy_worker.begin == NULL)
         return;
     collect_step(r);
     if (!standby_is_self(r) || (s->is_complete && has_lost_file(r)))
@@ -266,7 +266,7 @@ standby_watch(struct replica *r)
     if (!rlog_is_holding(r->rlog))
         s->lacks_space_to_keep = false;
     if (s->is_marked != s->is_complete)
-        begin(r, s->is_complete ? KEEPER_MARK : KEEPER_UNMARK, 0);
-    else if (s->kept_ms != 0 && s->running == KEEPER_NONE && r->now_ms >= s->retry_ms)
+        begin(r, s->is_complete ? COPY_STEP_MARK : COPY_STEP_UNMARK, 0);
+    else if (s->kept_ms != 0 && s->running == COPY_STEP_NONE && r->now_ms >= s->retry_ms)
         delete_if_due(r);
 }

@@ -24,7 +24,7 @@
 #ifndef HF_REPLICA_STANDBY_H
 #define HF_REPLICA_STANDBY_H
 
-#include "store/keeper.h"
+#include "store/copy_worker.h"
 
 struct replica;
 
@@ -43,14 +43,14 @@ struct standby_copy standby_own_copy(const struct replica *r);
 /* --- Private to src/replica --- */
 
 struct standby {
-    struct keeper keeper;
-    enum keeper_step running; /* The step that the keeper is performing. */
-    uint64_t running_ms;      /* The argument of that step. */
-    uint64_t retry_ms;        /* The earliest time for a step after one has failed. */
+    struct copy_worker copy_worker;
+    enum copy_step running; /* The step that is in progress. */
+    uint64_t running_ms;    /* The argument of that step. */
+    uint64_t retry_ms;      /* The earliest time for a step after one has failed. */
     bool is_complete;
     bool is_marked;
     bool is_syncing;
-    bool lacks_space_to_keep; /* True if the latest KEEPER_KEEP has failed for lack of space. */
+    bool lacks_space_to_keep; /* True if the latest COPY_STEP_KEEP has failed for lack of space. */
     uint64_t kept_ms;
     uint64_t kept_index; /* The log's last index when this process kept the copy, or 0. */
     uint64_t min_index;  /* A state before this index is about to be replaced. */
@@ -63,8 +63,8 @@ struct standby {
 /* Returns true if the newest configuration gives this node no vote. */
 bool standby_is_self(const struct replica *r);
 
-/* Adopts the keeper and the files that it has found. Call it when the log is open. */
-void standby_open(struct replica *r, const struct keeper *keeper);
+/* Initializes the standby from the files that the worker has found. Call it when the log is open. */
+void standby_open(struct replica *r, const struct copy_worker *copy_worker);
 
 /* Notes that a snapshot from the leader has replaced the state. */
 void standby_restored(struct replica *r);
@@ -75,7 +75,7 @@ bool standby_must_prepare(const struct replica *r);
 /* Advances the preparation for the held snapshot. Returns true if it may be installed now. */
 bool standby_prepare_install(struct replica *r);
 
-/* Updates the completeness, and directs the keeper. Call it in each iteration. */
+/* Updates the completeness, and starts the next step of the copy. Call it in each iteration. */
 void standby_watch(struct replica *r);
 
 #endif

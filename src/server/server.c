@@ -327,7 +327,7 @@ open_replica(struct node *n)
             },
         .stores = {[STORE_ARCHIVE] = store_thread_worker(n->stores[STORE_ARCHIVE]),
                    [STORE_BACKLOG] = store_thread_worker(n->stores[STORE_BACKLOG])},
-        .keeper = node_keeper_open(&n->keeper, &n->loop, c->data_dir),
+        .copy_worker = node_copy_worker_open(&n->copy_worker, &n->loop, c->data_dir),
         .snapshot_bytes = node_snapshot_bytes(n),
         .history_random = history_random,
     };
@@ -494,8 +494,8 @@ node_close(struct node *n)
     }
     replica_close(n->replica);
     n->replica = NULL;
-    /* Close the keeper and the stores before the disk, while the data directory is still locked. */
-    node_keeper_close(&n->keeper);
+    /* Close the copy worker and the stores before the disk, while the data directory is still locked. */
+    node_copy_worker_close(&n->copy_worker);
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
         store_thread_close(n->stores[kind]);
     if (disk_close(n->disk, !n->is_failed) != ST_OK)

@@ -9,7 +9,7 @@ src_store_libstore_a_SOURCES = \
 	src/store/frame.c src/store/frame.h \
 	src/store/internal.h \
 	src/store/job.c src/store/job.h \
-	src/store/keeper.h \
+	src/store/copy_worker.h \
 	src/store/listing.c src/store/listing.h \
 	src/store/merge.c \
 	src/store/prefetch.c \

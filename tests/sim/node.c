@@ -179,7 +179,7 @@ open_replica(struct sim *s, struct sim_node *n)
                 .segment_bytes = s->segment_bytes,
             },
         .stores = {sim_archive_open(n, STORE_ARCHIVE), sim_archive_open(n, STORE_BACKLOG)},
-        .keeper = sim_keeper_open(n),
+        .copy_worker = sim_copy_worker_open(n),
         /* With paging, snapshots stay small, so a run would otherwise take very many. */
         .snapshot_bytes = s->resident_bytes == 0 ? 30000
                           : s->is_busy           ? 200000
@@ -239,7 +239,7 @@ sim_node_kill(struct sim *s, struct sim_node *n, bool is_machine)
     struct list_node *node;
     while ((node = list_pop_front(&n->rpcs)) != NULL)
         rpc_free(CONTAINER_OF(node, struct rpc_msg, in_queue));
-    sim_keeper_stop(n);
+    sim_copy_worker_stop(n);
     replica_close(n->replica);
     n->replica = NULL;
     sim_disk_stop(n->disk, is_machine);

@@ -214,11 +214,11 @@ struct sim_memory {
     uint64_t admitted_bytes;
 };
 
-/* The files and the current step of a node's keeper (standby.h). */
-struct sim_keeper {
+/* The simulated files and the current step of a node's copy worker (standby.h). */
+struct sim_copy_worker {
     bool is_marked;
     uint64_t kept_ms;
-    enum keeper_step step;
+    enum copy_step step;
     uint64_t as_of_ms;
     uint64_t done_us;
 };
@@ -235,7 +235,7 @@ struct sim_standby {
 };
 
 struct sim_node {
-    struct sim_keeper keeper;
+    struct sim_copy_worker copy_worker;
     uint64_t snapshot_digest; /* The state's digest when its last snapshot began. */
     struct sim_memory memory;
     struct sim *sim;

@@ -16,7 +16,7 @@
 #include "tests/sim/segments.h"
 #include "tests/unit/store/memfiles.h"
 
-#define STEP_US  40000  /* The longest step of a keeper. */
+#define STEP_US  40000  /* The maximum duration of a step. */
 #define CHECK_US 400000 /* The interval at which a complete state is read. */
 
 /* --- Reading the disk --- */
@@ -146,61 +146,62 @@ sim_standby_finish(struct sim *s)
     if (s->standby.id == 0 || leader == NULL)
         return;
     const struct standby_lag lag = standby_lag_of(leader->replica, s->standby.id);
-    if (!lag.is_complete || lag.lag_ms > 1000 || s->nodes[s->standby.id].keeper.kept_ms != 0)
+    if (!lag.is_complete || lag.lag_ms > 1000 || s->nodes[s->standby.id].copy_worker.kept_ms != 0)
         sim_violation(s, "standby-final: the standby has not caught up, and lags by %llu ms",
                       (unsigned long long)lag.lag_ms);
 }
 
-/* --- The keeper --- */
+/* --- Steps of the copy --- */
 
 static void
 complete_step(struct sim_node *n)
 {
-    struct sim_keeper *k = &n->keeper;
-    if (k->step == KEEPER_MARK || k->step == KEEPER_UNMARK)
-        k->is_marked = k->step == KEEPER_MARK;
-    else if (k->step != KEEPER_NONE)
-        k->kept_ms = k->step == KEEPER_KEEP ? k->as_of_ms : 0;
-    if (k->step == KEEPER_KEEP && n->id == n->sim->standby.id) {
+    struct sim_copy_worker *k = &n->copy_worker;
+    if (k->step == COPY_STEP_MARK || k->step == COPY_STEP_UNMARK)
+        k->is_marked = k->step == COPY_STEP_MARK;
+    else if (k->step != COPY_STEP_NONE)
+        k->kept_ms = k->step == COPY_STEP_KEEP ? k->as_of_ms : 0;
+    if (k->step == COPY_STEP_KEEP && n->id == n->sim->standby.id) {
         n->sim->counts.copies_kept++;
         check_readable(n->sim, n, n->sim->standby.promised_ms);
     }
-    k->step = KEEPER_NONE;
+    k->step = COPY_STEP_NONE;
 }
 
 static void
-begin(void *ctx, enum keeper_step step, uint64_t as_of_ms)
+begin(void *ctx, enum copy_step step, uint64_t as_of_ms)
 {
     struct sim_node *n = ctx;
-    n->keeper.step = step;
-    n->keeper.as_of_ms = as_of_ms;
-    n->keeper.done_us = n->sim->now_us + sim_range(n->sim, 0, STEP_US);
+    n->copy_worker.step = step;
+    n->copy_worker.as_of_ms = as_of_ms;
+    n->copy_worker.done_us = n->sim->now_us + sim_range(n->sim, 0, STEP_US);
 }
 
 static enum status
 poll_step(void *ctx)
 {
     struct sim_node *n = ctx;
-    if (n->sim->now_us < n->keeper.done_us)
+    if (n->sim->now_us < n->copy_worker.done_us)
         return ST_AGAIN;
     complete_step(n);
     return ST_OK;
 }
 
-struct keeper
-sim_keeper_open(struct sim_node *n)
+struct copy_worker
+sim_copy_worker_open(struct sim_node *n)
 {
     if (n->id == n->sim->standby.id)
         n->sim->standby.check_at_us = 0;
-    return (struct keeper){begin, poll_step, n, n->keeper.is_marked, n->keeper.kept_ms};
+    return (struct copy_worker){begin, poll_step, n, n->copy_worker.is_marked,
+                                n->copy_worker.kept_ms};
 }
 
 void
-sim_keeper_stop(struct sim_node *n)
+sim_copy_worker_stop(struct sim_node *n)
 {
-    if (n->keeper.step != KEEPER_NONE && sim_chance(n->sim, 500))
+    if (n->copy_worker.step != COPY_STEP_NONE && sim_chance(n->sim, 500))
         complete_step(n);
-    n->keeper.step = KEEPER_NONE;
+    n->copy_worker.step = COPY_STEP_NONE;
 }
 
 /* --- The site --- */

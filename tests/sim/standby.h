@@ -1,4 +1,4 @@
-/* The keepers of all nodes (store/keeper.h), and a permanent standby at a distant site.
+/* Simulates the copy workers of all nodes (store/copy_worker.h), and a permanent standby at a distant site.
  *
  * That standby does not count as a member for the other checks, because the cluster must not depend on it. */
 #ifndef HF_SIM_STANDBY_H
@@ -9,11 +9,11 @@
 /* Decides whether the run has a standby, and adds it to the nodes. Call it before they are created. */
 void sim_standby_plan(struct sim *s, const struct plan *plan);
 
-/* Returns the keeper for a starting node. */
-struct keeper sim_keeper_open(struct sim_node *n);
+/* Returns the copy worker of a starting node. */
+struct copy_worker sim_copy_worker_open(struct sim_node *n);
 
-/* Completes or forgets the keeper's step when the node's process ends. */
-void sim_keeper_stop(struct sim_node *n);
+/* Completes or discards the current step when the node's process ends. */
+void sim_copy_worker_stop(struct sim_node *n);
 
 /* Injects the standby's next fault. */
 void sim_standby_event(struct sim *s);

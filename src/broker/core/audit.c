@@ -810,7 +810,7 @@ audit_eviction(struct broker *b, uint64_t count, const struct eviction *first)
     finish(b, &d);
 }
 
-/* Whoever may see the source gets the event, so it has no routing key. */
+/* The event omits the routing key, because every key that may see the source gets it. */
 void
 notify_unroutable_bin(struct broker *b, const struct queue *bin)
 {

@@ -160,31 +160,31 @@ fill_temporary(int data)
 }
 
 static bool
-run(const char *data_dir, enum keeper_step step, const char *name)
+run(const char *data_dir, enum copy_step step, const char *name)
 {
     CLOSED int data = open_directory(AT_FDCWD, data_dir);
     if (data < 0)
         return false;
     switch (step) {
-    case KEEPER_MARK:
+    case COPY_STEP_MARK:
         return (mknodat(data, MARK, S_IFREG | 0600, 0) == 0 || errno == EEXIST) && fsync(data) == 0;
-    case KEEPER_UNMARK:
+    case COPY_STEP_UNMARK:
         return (unlinkat(data, MARK, 0) == 0 || errno == ENOENT) && fsync(data) == 0;
-    case KEEPER_KEEP:
+    case COPY_STEP_KEEP:
         return remove_temporary(data_dir) && fill_temporary(data) &&
                renameat(data, TEMPORARY, data, name) == 0 && fsync(data) == 0;
-    case KEEPER_DELETE:
+    case COPY_STEP_DELETE:
         return remove_temporary(data_dir) &&
                (renameat(data, name, data, TEMPORARY) == 0 || errno == ENOENT) &&
                fsync(data) == 0 && remove_temporary(data_dir);
-    case KEEPER_NONE:
+    case COPY_STEP_NONE:
         break;
     }
     return true;
 }
 
 enum status
-complete_dir_run(const char *data_dir, enum keeper_step step, uint64_t as_of_ms)
+complete_dir_run(const char *data_dir, enum copy_step step, uint64_t as_of_ms)
 {
     char name[COMPLETE_DIR_NAME_BYTES];
     complete_dir_name(as_of_ms, name);
@@ -193,7 +193,7 @@ complete_dir_run(const char *data_dir, enum keeper_step step, uint64_t as_of_ms)
     int error = errno;
     log_limited(LOG_ERROR, "standby.copy_failed", "file=%s detail=%s", as_of_ms != 0 ? name : MARK,
                 log_quote(strerror(error)));
-    if (step == KEEPER_KEEP || step == KEEPER_MARK)
-        (void)run(data_dir, step == KEEPER_KEEP ? KEEPER_DELETE : KEEPER_UNMARK, name);
+    if (step == COPY_STEP_KEEP || step == COPY_STEP_MARK)
+        (void)run(data_dir, step == COPY_STEP_KEEP ? COPY_STEP_DELETE : COPY_STEP_UNMARK, name);
     return error == ENOSPC || error == EDQUOT ? ST_FULL : ST_IO;
 }

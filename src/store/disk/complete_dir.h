@@ -1,4 +1,4 @@
-/* Implements the steps of store/keeper.h in a data directory:
+/* Implements the steps of store/copy_worker.h in a data directory:
  *
  *   is-complete     the mark, which is an empty file
  *   complete-DATE/  the kept copy, which has the layout of a data directory
@@ -9,7 +9,7 @@
 #ifndef HF_STORE_DISK_COMPLETE_DIR_H
 #define HF_STORE_DISK_COMPLETE_DIR_H
 
-#include "store/keeper.h"
+#include "store/copy_worker.h"
 
 /* The size of a name such as "complete-20270109T115534Z", including the NUL. */
 #define COMPLETE_DIR_NAME_BYTES 32
@@ -27,7 +27,6 @@ bool complete_dir_is_marked(const char *data_dir);
 void complete_dir_clean(const char *data_dir);
 
 /* Performs a step, which blocks. Logs the cause of a failure, and returns ST_FULL or ST_IO. */
-enum status
-complete_dir_run(const char *data_dir, enum keeper_step step, uint64_t as_of_ms) MUST_USE;
+enum status complete_dir_run(const char *data_dir, enum copy_step step, uint64_t as_of_ms) MUST_USE;
 
 #endif

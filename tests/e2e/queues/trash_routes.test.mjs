@@ -128,8 +128,8 @@ test("a mistyped name causes one notification, and a warning whose advice restor
   const watcher = await t.withKey("watcher", "typo~*:monitor");
   const seen = (await watcher.ask({ cmd: "problem list" })).result.problems.filter(({ bin }) => bin);
   assert.deepEqual([seen.length, /false\)/.test(JSON.stringify(seen))], [1, false]);
-  const stranger = await t.withKey("stranger", "other~*:manage,consume");
-  assert.doesNotMatch(JSON.stringify(await stranger.ask({ cmd: "problem list" })), /typo/);
+  const outsider = await t.withKey("outsider", "other~*:manage,consume");
+  assert.doesNotMatch(JSON.stringify(await outsider.ask({ cmd: "problem list" })), /typo/);
 
   await t.failOver();
   await publish(await open({ vhost: "typo" }), "", key, "order 20", PERSISTENT);

@@ -116,7 +116,7 @@ restore_schedules(const struct definition *d)
     }
 }
 
-/* Everything but the definition starts anew. */
+/* Resets everything except the definition. */
 static struct object
 without_history(const struct object *old)
 {

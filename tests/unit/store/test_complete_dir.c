@@ -63,7 +63,7 @@ assert_has_files(const char *where)
 /* Runs a step in a process that is killed after this many entries to system calls and exits from them.
  * Returns false if the step has ended before. */
 static bool
-run_and_kill(enum keeper_step step, int stops)
+run_and_kill(enum copy_step step, int stops)
 {
     int status;
     pid_t child = fork();
@@ -84,12 +84,13 @@ run_and_kill(enum keeper_step step, int stops)
 
 START_TEST(a_kill_leaves_the_whole_copy_or_none)
 {
-    enum keeper_step step = _i == 0 ? KEEPER_KEEP : KEEPER_DELETE;
+    enum copy_step step = _i == 0 ? COPY_STEP_KEEP : COPY_STEP_DELETE;
     int outcomes[2] = {};
     for (int stops = 0, was_killed = true; was_killed; stops += 2) {
-        if ((complete_dir_find(dir) != 0) == (step == KEEPER_KEEP))
+        if ((complete_dir_find(dir) != 0) == (step == COPY_STEP_KEEP))
             ck_assert_int_eq(
-                complete_dir_run(dir, step == KEEPER_KEEP ? KEEPER_DELETE : KEEPER_KEEP, AS_OF_MS),
+                complete_dir_run(dir, step == COPY_STEP_KEEP ? COPY_STEP_DELETE : COPY_STEP_KEEP,
+                                 AS_OF_MS),
                 ST_OK);
         was_killed = run_and_kill(step, stops);
         complete_dir_clean(dir);
@@ -99,7 +100,7 @@ START_TEST(a_kill_leaves_the_whole_copy_or_none)
         if (is_kept)
             assert_has_files(KEPT);
         outcomes[is_kept] += was_killed;
-        ck_assert(was_killed || is_kept == (step == KEEPER_KEEP));
+        ck_assert(was_killed || is_kept == (step == COPY_STEP_KEEP));
     }
     ck_assert(outcomes[false] > 0 && outcomes[true] > 0);
 }
@@ -109,7 +110,7 @@ START_TEST(only_the_files_that_change_in_place_take_space)
 {
     struct stat s;
     dir_put(dir, "snapshots/incoming.tmp", "x");
-    ck_assert_int_eq(complete_dir_run(dir, KEEPER_KEEP, AS_OF_MS + 999), ST_OK);
+    ck_assert_int_eq(complete_dir_run(dir, COPY_STEP_KEEP, AS_OF_MS + 999), ST_OK);
     for (size_t i = 0; i < FILE_COUNT; i++) {
         ck_assert_int_eq(stat(FILES[i].name, &s), 0);
         ck_assert_uint_eq(s.st_nlink, 1 + FILES[i].is_linked);
@@ -127,7 +128,7 @@ START_TEST(a_failed_copy_leaves_nothing)
     ck_assert_int_eq(getrlimit(RLIMIT_FSIZE, &limit), 0);
     (void)signal(SIGXFSZ, SIG_IGN);
     ck_assert_int_eq(setrlimit(RLIMIT_FSIZE, &(struct rlimit){1 << 20, limit.rlim_max}), 0);
-    ck_assert_int_eq(complete_dir_run(dir, KEEPER_KEEP, AS_OF_MS), ST_IO);
+    ck_assert_int_eq(complete_dir_run(dir, COPY_STEP_KEEP, AS_OF_MS), ST_IO);
     ck_assert_int_eq(setrlimit(RLIMIT_FSIZE, &limit), 0);
     ck_assert_uint_eq(complete_dir_find(dir), 0);
     ck_assert_int_ne(access("keeping", F_OK), 0);
@@ -137,7 +138,8 @@ END_TEST
 START_TEST(the_mark_can_be_set_and_removed_repeatedly)
 {
     for (int i = 0; i < 4; i++) {
-        ck_assert_int_eq(complete_dir_run(dir, i < 2 ? KEEPER_MARK : KEEPER_UNMARK, 0), ST_OK);
+        ck_assert_int_eq(complete_dir_run(dir, i < 2 ? COPY_STEP_MARK : COPY_STEP_UNMARK, 0),
+                         ST_OK);
         ck_assert(complete_dir_is_marked(dir) == (i < 2));
     }
 }

@@ -310,7 +310,7 @@ handle_msg_outcomes(struct command *command)
     command_reply_query(command);
 }
 
-/* No key may publish to a holding queue, but whoever can restore a copy of one can return it. */
+/* No key may publish to a holding queue, but a key that can restore one may move messages to it. */
 static bool
 require_target(struct command *command, const char *name)
 {
