@@ -4,7 +4,7 @@
 AM_CPPFLAGS = -I$(srcdir)/src -Isrc -I$(srcdir) $(RAFT_CPPFLAGS) -D_GNU_SOURCE -UNDEBUG
 AM_CFLAGS = $(HF_CFLAGS) $(HF_HARDEN) $(HF_SANITIZE) -pthread \
 	$(LIBEVENT_CFLAGS) $(OPENSSL_CFLAGS) $(YAJL_CFLAGS) $(LIBUV_CFLAGS) \
-	$(ZLIB_CFLAGS) $(INIH_CFLAGS) $(EXPAT_CFLAGS) $(ISAL_CFLAGS) $(PCRE2_CFLAGS) $(CHECK_CFLAGS)
+	$(ZLIB_CFLAGS) $(INIH_CFLAGS) $(EXPAT_CFLAGS) $(ISAL_CFLAGS) $(PCRE2_CFLAGS) $(RABBITMQ_CFLAGS) $(CHECK_CFLAGS)
 AM_LDFLAGS = $(HF_LDFLAGS) $(HF_SANITIZE) -pthread
 
 # Omit the "u" flag, which ar ignores with a warning when it creates deterministic archives.
@@ -48,7 +48,7 @@ SERVER_LIBS = src/server/libserver.a src/admin/commands/libadmin_commands.a src/
 	src/broker/libbroker.a src/protocol/content/libcontent.a src/rpc/librpc.a src/queue/libqueue.a src/filter/libfilter.a src/encoding/libencoding.a src/base/libbase.a \
 	$(LIBEVENT_LIBS) $(LIBUV_LIBS) $(OPENSSL_LIBS) $(YAJL_LIBS) $(ZLIB_LIBS) $(INIH_LIBS) $(EXPAT_LIBS) $(ISAL_LIBS) $(PCRE2_LIBS)
 CTL_LIBS = src/ctl/libctl.a src/ctl/commands/libctl_commands.a src/ctl/transport/libctl_transport.a src/ctl/cli/libcli.a \
-	src/command/libcommand.a src/client/libclient.a src/rpc/librpc.a $(BASE_LIBS) $(CURL_LIBS) $(PCRE2_LIBS)
+	src/command/libcommand.a src/client/libclient.a src/rpc/librpc.a $(RABBITMQ_LIBS) $(BASE_LIBS) $(CURL_LIBS) $(EXPAT_LIBS) $(PCRE2_LIBS)
 # A unit test links one of these lists, followed by $(UNIT_LIBS).
 
 include $(srcdir)/src/base/files.mk

@@ -142,6 +142,7 @@ hf_NEED([INIH], [inih], [inih])
 hf_NEED([EXPAT], [expat >= 2.4], [expat])
 hf_NEED([ISAL], [libisal >= 2.30], [ISA-L])
 hf_NEED([CURL], [libcurl >= 7.81], [libcurl])
+hf_NEED([RABBITMQ], [librabbitmq >= 0.10], [librabbitmq])
 hf_NEED([PCRE2], [libpcre2-8 >= 10.35], [PCRE2])
 AS_IF([test -n "$hf_missing"],
   [AC_MSG_ERROR([libraries are missing: run deploy/install-deps$hf_missing])])
