@@ -128,6 +128,8 @@ set_value(struct options *o, const struct parameter *p, const char *text, char *
         return false;
     if (p->type == TYPE_NUMBER)
         return quantity_parse(slice_from_text(text), parameter_unit(p), field);
+    if (p->id == OPTION_QUEUE && o->queue_count++ < OPTIONS_QUEUES_MAX)
+        o->queues[o->queue_count - 1] = text;
     if (o->given[p->id] && list_separator(p) != '\0') {
         const char *earlier = option_text(o, p->id);
         size_t size = strlen(earlier) + 1;

@@ -7,6 +7,7 @@
 #include "base/text/quantity.h"
 
 #define OPTIONS_ERROR_BYTES 512
+#define OPTIONS_QUEUES_MAX  64
 
 /* The transports over which holdfastctl can run a command. */
 #define ON_MACHINE (1u << 0) /* Runs locally. */
@@ -96,6 +97,9 @@ struct options {
 #include "command/commands.def"
     char lists[2048]; /* Storage for the joined values of repeated options, and for names.h. */
     size_t lists_used;
+    /* The first values of --queue, for a command that takes several, and the number of all. */
+    const char *queues[OPTIONS_QUEUES_MAX];
+    size_t queue_count;
     struct ctl_state *state; /* The state of holdfastctl. It is NULL in the server. */
 };
 

@@ -9,6 +9,7 @@ src_encoding_libencoding_a_SOURCES = \
 	src/encoding/dead_origin.c src/encoding/dead_origin.h \
 	src/encoding/json_attributes.c src/encoding/json_attributes.h \
 	src/encoding/kinds.h src/encoding/label.h \
+	src/encoding/moved_message.c src/encoding/moved_message.h \
 	src/encoding/publisher_id.c src/encoding/publisher_id.h \
 	src/encoding/smq_block.c src/encoding/smq_block.h \
 	src/encoding/sqs_block.c src/encoding/sqs_block.h

@@ -4,6 +4,7 @@ src_ctl_transport_libctl_transport_a_CFLAGS = $(AM_CFLAGS) $(CURL_CFLAGS)
 src_ctl_transport_libctl_transport_a_SOURCES = \
 	src/ctl/transport/access_key.c src/ctl/transport/access_key.h \
 	src/ctl/transport/context.c src/ctl/transport/context.h \
+	src/ctl/transport/foreign_broker.c src/ctl/transport/foreign_broker.h \
 	src/ctl/transport/holdfastd.c src/ctl/transport/holdfastd.h \
 	src/ctl/transport/https.c src/ctl/transport/https.h \
 	src/ctl/transport/library.c src/ctl/transport/library.h \

@@ -146,10 +146,10 @@ body_cb(char *data, size_t size, size_t count, void *context)
     return size * count;
 }
 
-static void
-transfer_init(struct transfer *t, const struct outgoing *to)
+void *
+outgoing_new_transfer(const struct outgoing *to)
 {
-    *t = (struct transfer){.curl = curl_easy_init()};
+    const struct transfer *t = &(struct transfer){.curl = curl_easy_init()};
     assert(t->curl != NULL);
     SET(t, CURLOPT_URL, to->url);
     if (examine_url(to->url).is_loopback)
@@ -160,10 +160,17 @@ transfer_init(struct transfer *t, const struct outgoing *to)
         SET(t, CURLOPT_CAPATH, to->ca != NULL ? NULL : getenv("SSL_CERT_DIR"));
     SET(t, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
     SET(t, CURLOPT_TIMEOUT, TIMEOUT_SECS);
+    SET(t, CURLOPT_NOSIGNAL, 1L);
+    return t->curl;
+}
+
+static void
+transfer_init(struct transfer *t, const struct outgoing *to)
+{
+    *t = (struct transfer){.curl = outgoing_new_transfer(to)};
     SET(t, CURLOPT_WRITEFUNCTION, body_cb);
     SET(t, CURLOPT_WRITEDATA, (void *)t);
     SET(t, CURLOPT_ERRORBUFFER, t->details);
-    SET(t, CURLOPT_NOSIGNAL, 1L);
 }
 
 static void

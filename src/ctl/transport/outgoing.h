@@ -38,6 +38,10 @@ enum outgoing_service outgoing_service_of(const char *url);
 /* Returns true for a plain mail address such as ops@example.net. */
 bool outgoing_is_address(struct slice s);
 
+/* Returns a libcurl handle for to->url that verifies certificates, has a time limit, and uses no proxy
+ * for a loopback address. Free it with curl_easy_cleanup(). */
+void *outgoing_new_transfer(const struct outgoing *to) MUST_USE;
+
 enum outgoing_result {
     OUTGOING_SENT,
     OUTGOING_REFUSED,  /* The server will not accept this message, but may accept another text. */
