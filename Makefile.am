@@ -48,7 +48,7 @@ SERVER_LIBS = src/server/libserver.a src/admin/commands/libadmin_commands.a src/
 	src/broker/libbroker.a src/protocol/content/libcontent.a src/rpc/librpc.a src/queue/libqueue.a src/filter/libfilter.a src/encoding/libencoding.a src/base/libbase.a \
 	$(LIBEVENT_LIBS) $(LIBUV_LIBS) $(OPENSSL_LIBS) $(YAJL_LIBS) $(ZLIB_LIBS) $(INIH_LIBS) $(EXPAT_LIBS) $(ISAL_LIBS) $(PCRE2_LIBS)
 CTL_LIBS = src/ctl/libctl.a src/ctl/commands/libctl_commands.a src/ctl/transport/libctl_transport.a src/ctl/cli/libcli.a \
-	src/command/libcommand.a src/client/libclient.a src/rpc/librpc.a $(RABBITMQ_LIBS) $(BASE_LIBS) $(CURL_LIBS) $(EXPAT_LIBS) $(PCRE2_LIBS)
+	src/command/libcommand.a src/client/libclient.a src/rpc/librpc.a src/encoding/libencoding.a $(RABBITMQ_LIBS) $(BASE_LIBS) $(CURL_LIBS) $(EXPAT_LIBS) $(PCRE2_LIBS)
 # A unit test links one of these lists, followed by $(UNIT_LIBS).
 
 include $(srcdir)/src/base/files.mk
