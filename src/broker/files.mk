@@ -159,5 +159,6 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/topic/backfill.c src/broker/topic/backfill.h \
 	src/broker/topic/fanout.c src/broker/topic/fanout.h \
 	src/broker/topic/route.c src/broker/topic/route.h \
+	src/broker/topic/route_report.c src/broker/topic/route_report.h \
 	src/broker/topic/spool.c src/broker/topic/spool.h \
 	src/broker/topic/subscriber_rules.c src/broker/topic/subscriber_rules.h

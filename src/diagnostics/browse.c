@@ -124,6 +124,8 @@ put_fields(struct json_writer *w,
         json_put_u64(w, "ready_ms", m->ready_ms);
     if (state == BROWSE_IN_FLIGHT && m->state == MESSAGE_UNACKED)
         json_put_u64(w, "session", m->consumer->number);
+    if (m->state == MESSAGE_LEASED)
+        json_put_u64(w, "lease_until_ms", m->until_ms);
     if (withdrawn_predecessor(m) != NULL)
         waits_put_predecessor(w, m->queue, withdrawn_predecessor(m));
     struct slice origin = origin_of(m).name;
@@ -350,8 +352,6 @@ put_history(struct json_writer *w, const struct history_report *history_report)
         message_history_write_event(w, &history_report->events[i]);
     json_array_end(w);
     json_put_u64(w, "dropped", history_report->dropped);
-    if (history_report->lease_until_ms != 0)
-        json_put_u64(w, "lease_until_ms", history_report->lease_until_ms);
 }
 
 void

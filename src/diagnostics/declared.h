@@ -7,6 +7,7 @@
 #include "filter/bindings.h"
 
 struct queue;
+struct state;
 
 /* Returns true if q, which may be NULL, has a declaration. */
 bool declared_exists(const struct queue *q);
@@ -28,7 +29,10 @@ void declared_put_arguments(struct json_writer *w, const struct queue *q);
 void declared_put_summary(struct json_writer *w, const struct queue *q);
 /* Writes the original name of q, which may be NULL, if it differs from the stored name. */
 void declared_put_alias(struct json_writer *w, const char *key, const struct queue *q);
-/* Appends the same name as printable text in parentheses. */
+/* Returns the original name of the queue or topic with this stored name, which may be in the trash.
+ * The result is empty unless the name is hashed and known. It borrows from the state. */
+struct slice declared_find_alias(const struct state *s, struct slice stored);
+/* Appends the name of declared_put_alias() as printable text in parentheses. */
 void declared_describe_alias(struct bytes *out, const struct queue *q);
 /* Appends lines that describe the declaration of q, if it has one. */
 void declared_describe(struct bytes *out, const struct queue *q);

@@ -64,14 +64,22 @@ put_severity(struct json_writer *w, enum severity severity)
 /* Offers the problems of a queue, or else those of cluster.nodes[node - 1]. If both are 0, the
  * problems are those of the cluster. */
 static void
-offer_problems(struct ranking *ranking, const struct problems *p, uint64_t queue, uint32_t node)
+offer_problems(struct problem_ranking *ranking,
+               const struct problems *p,
+               uint64_t queue,
+               uint32_t node)
 {
     for (uint32_t kind = 0; p->worst != SEVERITY_NONE && kind < PROBLEM_KIND_COUNT; kind++) {
         uint64_t severity = p->severity[kind];
-        if (severity != SEVERITY_NONE)
-            ranking_offer(ranking, (struct ranked){.score = severity * PROBLEM_KIND_COUNT - kind,
-                                                   .queue = queue,
-                                                   .part = node * PROBLEM_KIND_COUNT + kind});
+        if (severity == SEVERITY_NONE)
+            continue;
+        const struct ranked entry = {.score = severity * PROBLEM_KIND_COUNT - kind,
+                                     .queue = queue,
+                                     .part = node * PROBLEM_KIND_COUNT + kind};
+        ranking_offer(&ranking->all, entry);
+        ranking->queues[kind] += queue != 0;
+        if (entry.score > ranking->worst[kind].score)
+            ranking->worst[kind] = entry;
     }
 }
 
@@ -217,7 +225,7 @@ put_problem(struct report *r, const struct ranked *ranked, struct bytes *text)
 }
 
 static void
-offer_all_problems(const struct report *r, struct ranking *ranking)
+offer_all_problems(const struct report *r, struct problem_ranking *ranking)
 {
     const struct monitor *v = r->monitor;
     *ranking = r->survey->problems;
@@ -256,27 +264,60 @@ put_standby_notes(const struct report *r, struct bytes *text)
     }
 }
 
+static void
+put_ranked_problem(struct report *r, const struct ranked *ranked, struct bytes *text)
+{
+    if (ranked->queue >= BIN_FIRST_NUMBER)
+        put_unroutable(r, state_queue(r->state, ranked->queue), text);
+    else
+        put_problem(r, ranked, text);
+}
+
+/* Writes what the ranking omits of each kind, and returns the number of problems that it has added.
+ * They have a list of their own, because readers rely on "problems" being the most severe ones. */
+static uint32_t
+put_kinds(struct report *r, const struct problem_ranking *ranking, struct bytes *text)
+{
+    bool is_listed[PROBLEM_KIND_COUNT] = {};
+    uint32_t added = 0;
+    for (uint32_t i = 0; i < ranking->all.count; i++)
+        is_listed[ranking->all.top[i].part % PROBLEM_KIND_COUNT] = true;
+    json_array_begin(&r->w, "further_problems");
+    for (enum problem_kind kind = 0; kind < PROBLEM_KIND_COUNT; kind++) {
+        if (is_listed[kind] || ranking->worst[kind].score == 0)
+            continue;
+        put_ranked_problem(r, &ranking->worst[kind], text);
+        added++;
+    }
+    json_array_end(&r->w);
+    json_object_begin(&r->w, "queues_by_problem");
+    for (enum problem_kind kind = 0; kind < PROBLEM_KIND_COUNT; kind++)
+        if (ranking->queues[kind] > 0)
+            json_put_u64(&r->w, problem_kind_name(kind), ranking->queues[kind]);
+    json_object_end(&r->w);
+    return added;
+}
+
 void
 report_problems(struct report *r, const struct queue *only, struct bytes *text)
 {
-    struct ranking ranking = {.max = RANKING_MAX};
+    struct problem_ranking ranking = {.all.max = RANKING_MAX};
+    const struct ranking *all = &ranking.all;
     const struct monitored_queue *sq;
     if (only == NULL)
         offer_all_problems(r, &ranking);
     else if ((sq = monitor_find(r->monitor, only)) != NULL)
         offer_problems(&ranking, &sq->problems, only->number, 0);
     json_array_begin(&r->w, "problems");
-    for (uint32_t i = 0; i < ranking.count; i++)
-        if (ranking.top[i].queue >= BIN_FIRST_NUMBER)
-            put_unroutable(r, state_queue(r->state, ranking.top[i].queue), text);
-        else
-            put_problem(r, &ranking.top[i], text);
+    for (uint32_t i = 0; i < all->count; i++)
+        put_ranked_problem(r, &all->top[i], text);
     json_array_end(&r->w);
-    json_put_u64(&r->w, "problem_count", ranking.offered);
-    if (text != NULL && ranking.offered == 0)
+    json_put_u64(&r->w, "problem_count", all->offered);
+    uint32_t listed = all->count + (only == NULL ? put_kinds(r, &ranking, text) : 0);
+    if (text != NULL && all->offered == 0)
         bytes_put_text(text, "no problems");
-    if (text != NULL && ranking.offered > ranking.count)
-        bytes_printf(text, "\n\nand %" PRIu64 " more", ranking.offered - ranking.count);
+    if (text != NULL && all->offered > listed)
+        bytes_printf(text, "\n\nand %" PRIu64 " more", all->offered - listed);
     if (text != NULL && r->can_see_nodes)
         put_standby_notes(r, text);
 }
@@ -602,7 +643,7 @@ bool
 report_survey(struct report *r, const char *match)
 {
     struct survey *y = r->survey;
-    y->problems.max = y->tasks.max = y->worst.max = RANKING_MAX;
+    y->problems.all.max = y->tasks.max = y->worst.max = RANKING_MAX;
     y->growing.max = PROBLEM_GROWING_QUEUES;
     y->busiest.max = REPORT_BUSIEST_MAX;
     const struct monitored_queue *sq = monitor_from(r->monitor, y->next_queue);
@@ -712,13 +753,18 @@ static void
 put_bindings(struct report *r, const struct queue *q)
 {
     const struct subscription *sub = NULL;
+    uint64_t count = 0;
     json_array_begin(&r->w, "bindings");
-    for (int i = 0; i < SUBSCRIPTIONS_LISTED && (sub = next_subscription(r, q, sub)) != NULL; i++) {
+    while ((sub = next_subscription(r, q, sub)) != NULL) {
+        if (count++ >= SUBSCRIPTIONS_LISTED)
+            continue;
         json_object_begin(&r->w, NULL);
         subscription_put(&r->w, sub, POLICY_LISTED_BYTES);
         json_object_end(&r->w);
     }
     json_array_end(&r->w);
+    if (q->topic != NULL) /* The row of a queue has this member. */
+        json_put_u64(&r->w, "binding_count", count);
 }
 
 void
@@ -806,6 +852,7 @@ report_topic(struct report *r, const struct queue *q)
         json_put_u64(&r->w, "archive_since_ms", topic_replayable_since_ms(q, r->now_ms));
     put_hours(r, q->topic);
     put_subscriptions(r, q->topic);
+    put_bindings(r, q);
 }
 
 void

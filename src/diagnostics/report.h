@@ -26,11 +26,18 @@ struct report_sum {
 
 #define REPORT_HOSTS_MAX 100
 
+/* The most severe problems, and what is needed so that frequent kinds do not hide the others. */
+struct problem_ranking {
+    struct ranking all;
+    struct ranked worst[PROBLEM_KIND_COUNT]; /* Its score is 0 if there is no such problem. */
+    uint64_t queues[PROBLEM_KIND_COUNT];     /* The number of queues that have each kind. */
+};
+
 /* The result of a pass over all queues that the caller may see. It contains no pointers, so the
  * pass can take several iterations. A zeroed struct has not started. */
 struct survey {
     uint64_t next_queue;
-    struct ranking problems;
+    struct problem_ranking problems;
     struct ranking growing; /* By the bytes per minute of their files. */
     struct ranking tasks;   /* By the time at which a task last ran. */
     /* The first virtual hosts in the order of their names, without the default host. */
@@ -69,7 +76,8 @@ bool report_survey(struct report *r, const char *match);
 const struct queue *report_visible_queue(const struct report *r, uint64_t number);
 
 /* Writes up to RANKING_MAX problems, most severe first, and their total count. If the
- * parameter `only` is not NULL, writes just the problems of that queue. If `text` is
+ * parameter `only` is not NULL, writes just the problems of that queue. Otherwise also writes
+ * the worst problem of each omitted kind, and the number of queues with each kind. If `text` is
  * not NULL, also appends the problems to it as text for a terminal. */
 void report_problems(struct report *r, const struct queue *only, struct bytes *text);
 

@@ -123,14 +123,13 @@ struct listing {
     binding_row_cb *row_cb;
 };
 
-static void
-list_subscription_cb(struct page *p, const struct subscription *sub, void *ctx)
+void
+binding_list_pair(struct page *p, const struct subscription *sub, binding_row_cb *row_cb)
 {
-    const struct listing *l = ctx;
     const struct queue *to = subscription_receiver(sub);
     struct binding binding;
     uint64_t part;
-    if (to == NULL || sub->fields.options.language != FILTER_BINDINGS || !l->is_listed_cb(to))
+    if (to == NULL || sub->fields.options.language != FILTER_BINDINGS)
         return;
     struct slice rest = bindings_list(sub->fields.options.filter);
     for (struct slice after = rest;
@@ -139,7 +138,16 @@ list_subscription_cb(struct page *p, const struct subscription *sub, void *ctx)
     p->listed_part = 0;
     while (!p->has_more && (part = next_part(&rest, &binding)) != 0)
         if (page_add(p, part))
-            l->row_cb(p, sub->topic, to, binding);
+            row_cb(p, sub->topic, to, binding);
+}
+
+static void
+list_subscription_cb(struct page *p, const struct subscription *sub, void *ctx)
+{
+    const struct listing *l = ctx;
+    const struct queue *to = subscription_receiver(sub);
+    if (to != NULL && l->is_listed_cb(to))
+        binding_list_pair(p, sub, l->row_cb);
 }
 
 void

@@ -30,6 +30,9 @@ typedef void binding_row_cb(struct page *p,
                             const struct queue *to,
                             struct binding binding);
 
+/* Calls row_cb for each binding of one subscription that belongs on the page. */
+void binding_list_pair(struct page *p, const struct subscription *sub, binding_row_cb *row_cb);
+
 /* Calls row_cb for each binding from q that belongs on the page, if is_listed_cb accepts both ends.
  * Continues after the last row of the previous page. If that binding is gone or the leader has
  * changed, repeats the rows of its destination. */

@@ -9,10 +9,14 @@
 #include "admin/commands/binding_json.h"
 #include "admin/commands/subscription.h"
 #include "admin/commands/table.h"
+#include "base/text/plural.h"
 #include "base/text/printable.h"
 #include "base/text/text.h"
 #include "broker/lifecycle/declare.h"
 #include "broker/lifecycle/exchanges.h"
+#include "broker/topic/route.h"
+#include "broker/topic/route_report.h"
+#include "command/attributes.h"
 #include "queue/metadata.h"
 
 #include <string.h>
@@ -353,12 +357,68 @@ put_row_cb(struct page *p, const struct queue *from, const struct queue *to, str
 static void
 rows_cb(struct page *p, const struct name_entry *e)
 {
-    binding_list_rows(p, e->queue, is_listed_cb, put_row_cb);
+    const char *destination = p->command->options.queue;
+    const struct subscription *sub;
+    if (destination == NULL)
+        binding_list_rows(p, e->queue, is_listed_cb, put_row_cb);
+    else if ((sub = subscription_find(e->queue, slice_from_text(destination))) != NULL)
+        binding_list_pair(p, sub, put_row_cb);
 }
 
 void
 handle_binding_list(struct command *command)
 {
     struct page p = {.command = command, .is_of_topics = true, .rows_cb = rows_cb};
+    const struct options *o = &command->options;
+    char source[STORED_NAME_BYTES + 1];
+    if (o->topic != NULL) {
+        p.only_queue = command_stored_name(KIND_TOPIC, o->topic, source);
+        bool sees_destination = o->queue != NULL && caller_has(command, ACCESS_TO_SEE, o->queue);
+        if (!caller_require(command, ACCESS_TO_SEE, sees_destination ? o->queue : source))
+            return;
+    } else if (o->queue != NULL) {
+        command_fail(command, EXIT_USAGE, "--queue requires the exchange's name in --topic");
+        return;
+    }
     page_reply(&p, "bindings");
+}
+
+static void
+reply_route(struct command *command, const struct queue *exchange, struct slice attributes)
+{
+    struct broker *b = command_broker(command);
+    const char *key = command->options.routing_key != NULL ? command->options.routing_key : "";
+    const struct publish_parts parts = {.attributes = attributes,
+                                        .labels.subject = slice_from_text(key)};
+    struct publish_fields publish = {.fields = message_fields_default()};
+    publish.fields.attributes_kind = attributes.size > 0 ? ATTRIBUTES_JSON : ATTRIBUTES_NONE;
+    enum failure code = !publish_set_parts(&publish, &parts) ? FAILURE_NO_MEMORY
+                        : publish.has_bad_labels             ? FAILURE_LABELS
+                                                             : route_find(b, exchange, &publish);
+    blob_put(publish.body);
+    if (code != FAILURE_NONE) {
+        command_fail_code(command, code);
+        return;
+    }
+    uint32_t count = route_latest(b)->count;
+    struct json_writer w = command_begin_json(command);
+    bytes_printf(&command->text, "the message would reach %u queue%s", count, plural(count));
+    route_report(b, exchange, command->grant.credential, &w, &command->text);
+    json_object_end(&w);
+    command_reply_query(command);
+}
+
+void
+handle_binding_match(struct command *command)
+{
+    const struct queue *exchange = find_exchange(command);
+    char error[OPTIONS_ERROR_BYTES];
+    struct bytes attributes = {0};
+    if (exchange == NULL)
+        return;
+    if (options_put_attributes(&command->options, slice_from_text(""), &attributes, error))
+        reply_route(command, exchange, slice_of(attributes.data, attributes.size));
+    else
+        command_fail(command, EXIT_USAGE, "%s", error);
+    bytes_fini(&attributes);
 }

@@ -30,6 +30,7 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/messages/forwarded.c src/admin/commands/messages/forwarded.h \
 	src/admin/commands/fence.c \
 	src/admin/commands/import.c \
+	src/admin/commands/original_names.c \
 	src/admin/commands/messages/job.c \
 	src/admin/commands/key.c \
 	src/admin/commands/key_change.c src/admin/commands/key_change.h \

@@ -6,6 +6,7 @@
 #include "node/parts.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 static enum quota_id
@@ -65,6 +66,17 @@ key_quotas_read(struct command *command, struct quotas *quotas)
     return true;
 }
 
+/* Works like quota_format(), but gives a size its unit, as key_quotas_read() accepts it. */
+static struct quantity_text
+format_limit(enum quota_id id, uint64_t value)
+{
+    struct quantity_text text =
+        quantity_format(value, quota_info(id)->is_bytes ? UNIT_BYTES : UNIT_NONE);
+    if (value > QUOTA_MAX)
+        (void)snprintf(text.text, sizeof text.text, "%s", quota_format(value).text);
+    return text;
+}
+
 static void
 show_quota(struct command *command, struct json_writer *w, const struct tenant *t, enum quota_id id)
 {
@@ -79,7 +91,8 @@ show_quota(struct command *command, struct json_writer *w, const struct tenant *
     json_put_string(w, "help", quota_info(id)->help);
     json_object_end(w);
     bytes_printf(&command->text, "\n%-22s  %14s  %14s  %10" PRIu64, quota_info(id)->name,
-                 quota_format(limit).text, is_known ? quota_format(tenant_usage(t, id)).text : "-",
+                 format_limit(id, limit).text,
+                 is_known ? quota_format(tenant_usage(t, id)).text : "-",
                  tenant_rejections(t)->rejected[id]);
 }
 
@@ -112,7 +125,7 @@ key_quotas_summarize(struct json_writer *w, const struct tenant *t)
         uint64_t value = quota_get(&t->quotas, id);
         if (value != QUOTA_AUTO)
             bytes_printf(&limits, "%s%s=%s", limits.size > 0 ? " " : "", quota_info(id)->name,
-                         quota_format(value).text);
+                         format_limit(id, value).text);
         if (r->rejected[id] != r->logged[id] ||
             (r->logged_ms[id] != 0 && node_now_ms() < r->logged_ms[id] + QUOTA_RECENT_MS))
             exceeded = id;

@@ -19,6 +19,7 @@
 #include "broker/jobs/schedules.h"
 #include "broker/tenant/change_rate.h"
 #include "command/attributes.h"
+#include "diagnostics/declared.h"
 #include "queue/metadata_fields.h"
 
 #include <inttypes.h>
@@ -26,6 +27,7 @@
 
 #define UPCOMING_DEFAULT 5
 #define EVERY_MAX_SECS   (UINT64_C(366) * 86400)
+#define NO_QUEUE_WARNING "No binding or subscription matches the message, so it reaches no queue."
 
 static struct slice
 name_of(const struct command *command)
@@ -141,13 +143,15 @@ state_name(const struct schedule_progress *p)
     return p->is_paused ? "paused" : p->failure != 0 ? "failing" : "active";
 }
 
-static void
-put_summary(struct json_writer *w, const struct schedule *x)
+/* Returns true if the summary has NO_QUEUE_WARNING. */
+static bool
+put_summary(struct broker *b, struct json_writer *w, const struct schedule *x)
 {
     const struct schedule_definition *d = &x->fields.definition;
     const struct schedule_progress *p = &x->fields.progress;
     json_put_text(w, "name", x->fields.name);
     json_put_string(w, "queue", x->queue->name);
+    declared_put_alias(w, "original_name", x->queue);
     json_put_string(w, "state", state_name(p));
     if (d->every_secs > 0) {
         json_put_u64(w, "every_secs", d->every_secs);
@@ -168,6 +172,10 @@ put_summary(struct json_writer *w, const struct schedule *x)
     json_put_u64(w, "skipped", p->skipped);
     if (p->failure != 0)
         json_put_string(w, "failure", schedules_failure_text(p->failure));
+    bool warns = schedules_reach_no_queue(b, x);
+    if (warns)
+        json_put_string(w, "warning", NO_QUEUE_WARNING);
+    return warns;
 }
 
 /* Appends a line of text unless the value is empty. Escapes the value if it has control characters. */
@@ -266,8 +274,9 @@ begin_reply(struct command *command, struct json_writer *w, const struct queue *
 {
     const struct schedule *x = schedule_find(q, name_of(command));
     *w = command_begin_json(command);
-    put_summary(w, x);
+    bool warns = put_summary(command_broker(command), w, x);
     describe(&command->text, x);
+    put_line(&command->text, "warning", slice_from_text(warns ? NO_QUEUE_WARNING : ""));
     if (is_own(command, x) || caller_has(command, ACCESS_TO_READ, q->name))
         put_message(command, w, &x->fields.definition);
     put_upcoming(command, w, &x->fields, from_ms);
@@ -681,8 +690,10 @@ list_of_queue(struct page *p, const struct name_entry *e)
             page_skip(p, x->number);
         } else if (page_add(p, x->number)) {
             json_object_begin(&p->w, NULL);
-            put_summary(&p->w, x);
+            (void)put_summary(command_broker(p->command), &p->w, x);
             json_object_end(&p->w);
+            if (x->queue->topic != NULL) /* The search for its queues can use up the page's work. */
+                page_skip(p, x->number);
         }
     }
 }

@@ -786,11 +786,10 @@ begin_for_bin(const struct broker *b,
 }
 
 void
-audit_trash_delete(struct broker *b, const struct queue *bin, uint64_t count, uint64_t others)
+audit_trash_delete(struct broker *b, const struct queue *bin, uint64_t count)
 {
     struct draft d;
     begin_for_bin(b, &d, EVENT_TRASH_DELETE, bin, count);
-    json_put_u64(&d.w, "others", others);
     finish(b, &d);
 }
 

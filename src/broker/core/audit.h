@@ -127,8 +127,8 @@ void audit_schedule(struct broker *b,
                     enum event_action action,
                     const struct schedule_fields *f);
 
-/* Records that an operator has deleted a bin and `others` further bins, with `count` messages in all. */
-void audit_trash_delete(struct broker *b, const struct queue *bin, uint64_t count, uint64_t others);
+/* Records that an operator has erased `count` messages of a bin. */
+void audit_trash_delete(struct broker *b, const struct queue *bin, uint64_t count);
 
 /* Records that bounds have deleted `count` purged or deleted messages. `first` may be NULL. */
 void audit_eviction(struct broker *b, uint64_t count, const struct eviction *first);

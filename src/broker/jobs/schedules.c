@@ -232,15 +232,12 @@ can_overlap(const struct subscription *sub)
     return sub->queue != NULL && !sub->is_subscriber;
 }
 
-/* Returns true if the subscription has yet to read the last message of x, and will select it. The
- * message is in the archive, so the filter is evaluated against the schedule's definition. */
+/* Returns true if the subscription's filter selects the message in the schedule's definition. */
 static bool
-will_read(const struct broker *b, const struct schedule *x, struct subscription *sub)
+selects(const struct broker *b, const struct schedule *x, struct subscription *sub)
 {
     const struct schedule_definition *d = &x->fields.definition;
     const struct schedule_progress *p = &x->fields.progress;
-    if (sub->topic->topic->end.sequence - subscription_lag(sub) > p->last_sequence)
-        return false;
     struct schedule_message m;
     struct filter_view view;
     expand(b, x, (struct occasion){.scheduled_ms = p->done_ms}, &m);
@@ -260,6 +257,16 @@ will_read(const struct broker *b, const struct schedule *x, struct subscription 
     filter_view_fini(&view);
     schedule_message_fini(&m);
     return is_match;
+}
+
+/* Returns true if the subscription has yet to read the last message of x from the archive, and will
+ * select it. */
+static bool
+will_read(const struct broker *b, const struct schedule *x, struct subscription *sub)
+{
+    return sub->topic->topic->end.sequence - subscription_lag(sub) <=
+               x->fields.progress.last_sequence &&
+           selects(b, x, sub);
 }
 
 /* Returns true if the topic has few enough subscriptions to search the queues of all. That also
@@ -477,6 +484,26 @@ schedules_step(struct broker *b, struct leader_queue *lq)
 }
 
 /* --- Commands --- */
+
+bool
+schedules_reach_no_queue(struct broker *b, const struct schedule *x)
+{
+    if (x->queue->topic == NULL)
+        return false;
+    if (!topic_is_exchange(x->queue)) {
+        struct subscription *sub = NULL;
+        while ((sub = topic_subscription_next(x->queue->topic, sub)) != NULL)
+            if (selects(b, x, sub))
+                return false;
+        return true;
+    }
+    struct publish_fields publish = {.body = NULL};
+    const struct occasion at = {.scheduled_ms = x->fields.progress.done_ms};
+    bool is_known =
+        build_message(b, x, at, &publish) && route_find(b, x->queue, &publish) == FAILURE_NONE;
+    blob_put(publish.body);
+    return is_known && route_latest(b)->count == 0;
+}
 
 enum failure
 schedules_admit(struct broker *b, const struct queue *q, const struct schedule_fields *f)

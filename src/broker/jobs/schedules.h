@@ -50,6 +50,9 @@ void schedules_change(struct broker *b,
  * the operator. Returns 0 or the error code of a publish. */
 enum failure schedules_run_now(struct broker *b, const struct schedule *x, struct slice caller);
 
+/* Returns true if the schedule's target is a topic or exchange that now has no queue for its message. */
+bool schedules_reach_no_queue(struct broker *b, const struct schedule *x);
+
 /* Returns a static sentence that explains schedule_progress.failure. */
 const char *schedules_failure_text(unsigned failure);
 

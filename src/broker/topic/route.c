@@ -33,8 +33,8 @@ struct router {
 
 struct walk {
     struct router *r;
-    const struct queue *start; /* NULL if the routing keys name the queues. */
-    const struct admission *how;
+    const struct queue *start;   /* NULL if the routing keys name the queues. */
+    const struct admission *how; /* NULL for route_find(). */
     const struct publish_fields *publish;
     struct filter_view view;
     bool has_match;    /* True if a binding of the visited topic matches. */
@@ -109,7 +109,7 @@ add_topic(struct walk *w, struct queue *topic)
 {
     if (!reach(w, topic))
         return;
-    if (queue_is_frozen(topic))
+    if (w->how != NULL && queue_is_frozen(topic))
         w->code = FAILURE_MOVING;
     bytes_put(&w->r->topics, &topic, sizeof(struct queue *));
 }
@@ -130,13 +130,14 @@ add_queue(struct walk *w, struct route_destination to)
     const struct queue *q = to.queue;
     if (!reach(w, q))
         return;
-    const struct admission_result admission =
-        (w->start != NULL ? admission_check_queue : admission_check)(r->b, leader_queue_use(q),
-                                                                     w->publish, w->how);
+    struct admission_result admission = {.result = SEND_STORED};
+    if (w->how != NULL)
+        admission = (w->start != NULL ? admission_check_queue : admission_check)(
+            r->b, leader_queue_use(q), w->publish, w->how);
     if (admission.result == SEND_UNROUTABLE)
         return;
     enum failure code = admission.result == SEND_OVERFLOWED ? admission.code : 0;
-    if (queue_is_frozen(q))
+    if (w->how != NULL && queue_is_frozen(q))
         w->code = FAILURE_MOVING;
     else if (admission.result == SEND_FAILED)
         w->code = admission.code;
@@ -205,7 +206,7 @@ visit(struct walk *w, const struct queue *topic)
     const struct message_fields *f = &w->publish->fields;
     uint64_t own_ms =
         w->publish->uses_default_delay ? 0 : UINT64_C(1000) * f->delay_secs + f->delay_rest_ms;
-    if (delay_ms > own_ms) {
+    if (w->how != NULL && delay_ms > own_ms) {
         hold(w, topic, delay_ms);
         return;
     }
@@ -225,7 +226,8 @@ begin_walk(struct walk *w)
     r->destinations.size = r->kept * sizeof(struct route_destination);
     bytes_clear(&r->topics);
     route_view_init(&w->view, w->publish);
-    if (filter_pace_wait_ms(w->how->tenant->publish_filter_pace_ns, r->b->clock.mono_ms) > 0)
+    if (w->how != NULL &&
+        filter_pace_wait_ms(w->how->tenant->publish_filter_pace_ns, r->b->clock.mono_ms) > 0)
         w->code = FAILURE_FILTER_RATE;
     return w->code == FAILURE_NONE;
 }
@@ -239,8 +241,9 @@ end_walk(struct walk *w)
     uint64_t visit_steps = WORK_VISIT_STEPS * r->latest.count;
     uint64_t free_steps = w->code == FAILURE_FILTER_WORK ? 0 : FREE_STEPS + visit_steps;
     work_charge(r->b, w->view.steps + visit_steps);
-    filter_pace_charge(&w->how->tenant->publish_filter_pace_ns, r->b->clock.mono_ms,
-                       excess_u64(w->view.steps, free_steps));
+    if (w->how != NULL)
+        filter_pace_charge(&w->how->tenant->publish_filter_pace_ns, r->b->clock.mono_ms,
+                           excess_u64(w->view.steps, free_steps));
     filter_view_fini(&w->view);
     return w->code;
 }
@@ -262,6 +265,15 @@ follow_route(struct walk *w, struct slice route)
     return is_complete;
 }
 
+/* Visits the topics that the walk has reached or still reaches, and ends it. */
+static enum failure
+visit_all(struct walk *w)
+{
+    for (size_t i = 0; w->code == FAILURE_NONE && i < topic_count(w->r); i++)
+        visit(w, topic_at(w->r, i));
+    return end_walk(w);
+}
+
 enum failure
 route_check(const struct broker *b,
             const struct leader_queue *lq,
@@ -276,9 +288,18 @@ route_check(const struct broker *b,
         add_topic(&w, lq->queue);
     if (how->route.size > 0 && follow_route(&w, how->route))
         return end_walk(&w);
-    for (size_t i = 0; w.code == FAILURE_NONE && i < topic_count(r); i++)
-        visit(&w, topic_at(r, i));
-    return end_walk(&w);
+    return visit_all(&w);
+}
+
+enum failure
+route_find(const struct broker *b,
+           const struct queue *exchange,
+           const struct publish_fields *publish)
+{
+    struct walk w = {.r = b->router, .start = exchange, .publish = publish};
+    if (begin_walk(&w))
+        add_topic(&w, leader_queue_use(exchange)->queue);
+    return visit_all(&w);
 }
 
 struct admission_result

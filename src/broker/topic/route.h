@@ -68,6 +68,11 @@ enum failure route_check(const struct broker *b,
                          const struct leader_queue *lq,
                          const struct publish_fields *publish,
                          const struct admission *how);
+/* Finds the route that the bindings give to a message of an exchange after any delay. Checks no limit
+ * of a queue or publisher, so the result is only for a report. Returns 0 or an error code. */
+enum failure route_find(const struct broker *b,
+                        const struct queue *exchange,
+                        const struct publish_fields *publish);
 /* Works like admission_check() for a message whose routing keys (filter/bindings.h) name
  * queues of a virtual host. With allows_replies, they can also be the addresses of direct replies.
  * The caller checks the permissions. Fails with FAILURE_REQUEST_SIZE unless all copies fit in one

@@ -50,7 +50,7 @@ trash_erase_schedules(struct broker *b,
     uint64_t count = removed.size / sizeof(uint32_t);
     if (count > 0 && !is_dry) {
         batch_pin(b);
-        audit_trash_delete(b, bin, 0, 0);
+        audit_trash_delete(b, bin, 0);
         batch_apply(b, NULL, true,
                     &(struct record){.type = RECORD_BIN_EDIT,
                                      .queue = bin->number,

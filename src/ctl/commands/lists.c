@@ -141,7 +141,8 @@ static const struct list BINS = {{"trash", "list"},
                                   {"bytes", "bytes", CELL_NUMBER},
                                   {"ends (UTC)", "ends_ms", CELL_TIME},
                                   {"definition", "definition", CELL_FLAG},
-                                  {"incomplete by", "missed", CELL_RARE_NUMBER}}};
+                                  {"incomplete by", "missed", CELL_RARE_NUMBER},
+                                  {"source declared as", "original_source", CELL_DETAIL}}};
 
 static const struct list SCHEDULES = {{"schedule", "list"},
                                       "schedules",
@@ -151,7 +152,9 @@ static const struct list SCHEDULES = {{"schedule", "list"},
                                        {"next (UTC)", "next_ms", CELL_TIME},
                                        {"every (s)", "every_secs", CELL_NUMBER},
                                        {"cron", "cron", CELL_OPTIONAL},
-                                       {"zone", "time_zone", CELL_OPTIONAL}}};
+                                       {"zone", "time_zone", CELL_OPTIONAL},
+                                       {"target declared as", "original_name", CELL_DETAIL},
+                                       {"warning", "warning", CELL_DETAIL}}};
 
 static const struct list TOPICS = {{"topic", "list"},
                                    "topics",

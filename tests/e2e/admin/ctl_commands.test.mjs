@@ -123,6 +123,7 @@ function calls() {
     ["exchange show", ["x"]],
     ["binding create", ["x", "demo"]],
     ["binding list"],
+    ["binding match", ["x"]],
     ["binding delete", ["x", "demo", "--yes"]],
     ["exchange delete", ["x", "--yes"]],
     ["policy set", ["p", "^none$", '{"max-length":5}', "--yes"]],

@@ -123,6 +123,8 @@ export const ADMIN_TOUR = {
     await api.ok("exchange/create", { name: "events", type: "topic" });
     await api.ok("binding/create", binding);
     for (const name of ["exchange/list", "binding/list"]) await api.ok(name);
+    await api.ok("binding/match", { source: "events", "routing-key": "a" });
+    await api.ok("queue/names", { names: "search" });
     await api.ok("exchange/show", { name: "events" });
     await api.ok("binding/delete", binding);
     await api.ok("exchange/delete", { name: "events" });

@@ -15,12 +15,12 @@ const words = (text) => text.trim().split(/\s+/);
 // These commands accept any key, and omit what it may not see.
 const FILTERED = `cluster/leader command/list key/self node/ports overview/show problem/list admin/events
   queue/list topic/list subscription/list schedule/list task/list consumer/list login/list definitions/page
-  exchange/list binding/list policy/list vhost/list trash/list management/check`;
+  exchange/list binding/list policy/list vhost/list trash/list management/check queue/names`;
 const ALLOWED = {
   backup: words(`${FILTERED} backup/stream backup/position backup/record`),
   monitor: words(`${FILTERED} cluster/status cluster/members node/health archive/status backlog/status
     queue/show queue/explain queue/inspect stats/history topic/show topic/inspect subscription/show schedule/show task/show
-    exchange/show policy/show topic/declare subscription/declare client/list management/page
+    exchange/show binding/match policy/show topic/declare subscription/declare client/list management/page
     getlivestats getstats getusage getcfg audit notifications
     GetQueueUrl GetQueueAttributes ListQueueTags ListDeadLetterSourceQueues ListMessageMoveTasks GetTopicAttributes`),
 };

@@ -15,6 +15,7 @@
 #include "broker/core/internal.h"
 #include "broker/core/message_history.h"
 #include "broker/core/work.h"
+#include "broker/delivery/requeue.h"
 #include "broker/delivery/withdrawn_jobs.h"
 #include "queue/message/bulk.h"
 #include "queue/message/ledger.h"
@@ -366,6 +367,17 @@ end_withdrawn_lease(struct command *command, const struct queue *q, const struct
     command_reply(command);
 }
 
+/* A lease has no consumer to end. As with "consumer end", its delivery uses no attempt. */
+static enum status
+end_lease(struct broker *b, struct message *m)
+{
+    batch_pin(b);
+    audit_message(b, m->queue, EVENT_PROMOTE, &m->id);
+    (void)requeue_interrupted(b, m, MSG_HISTORY_CLOSED);
+    batch_unpin(b);
+    return ST_OK;
+}
+
 /* A message that is ready or in flight is not an error, because its delay can end at any moment. */
 static void
 promote_one(struct command *command, const struct queue *q)
@@ -393,7 +405,8 @@ promote_one(struct command *command, const struct queue *q)
                      command->args[0], q->name);
         return;
     }
-    enum status st = broker_promote(b, m);
+    bool ends_lease = m->state == MESSAGE_LEASED && command->options.is_forced;
+    enum status st = ends_lease ? end_lease(b, m) : broker_promote(b, m);
     if (st == ST_DENIED) {
         command_fail_code(command, FAILURE_TARGET_EXPIRES);
         return;
@@ -425,6 +438,10 @@ handle_msg_promote(struct command *command)
         command_fail(
             command, EXIT_USAGE,
             "specify either ID or --all; --filter, --rate, --dry-run and --as-of require --all");
+        return;
+    }
+    if (o->is_all && o->is_forced) {
+        command_fail(command, EXIT_USAGE, "--force ends one lease, so it requires an ID");
         return;
     }
     const struct queue *q = command_find_queue(command);

@@ -11,6 +11,7 @@
 #include "broker/core/audit.h"
 #include "broker/core/internal.h"
 #include "broker/trash/erase_schedules.h"
+#include "diagnostics/declared.h"
 #include "queue/topic/routing_fields.h"
 #include "queue/trash/bin_notes.h"
 #include "queue/trash/definition.h"
@@ -52,6 +53,9 @@ put_bin(struct json_writer *w, const struct state *s, const struct queue *q)
     json_object_begin(w, NULL);
     json_put_string(w, "bin", q->name);
     json_put_string(w, "source", bin->source_name);
+    const struct slice original = declared_find_alias(s, source);
+    if (original.size > 0)
+        json_put_text(w, "original_source", original);
     json_put_bool(w, "source_exists",
                   !name_is_topic(source) && state_queue_by_name(s, source) != NULL);
     json_put_string(w, "cause", trash_cause_name(bin->cause));
@@ -172,18 +176,16 @@ delete_bins(struct command *command, struct trash_context *context)
     struct bin_search *search = &context->search;
     struct broker *b = command_broker(command);
     const struct queue *bin = selected_bin_from(command, &search->bins, 0);
-    uint64_t count = 0;
     SELECTED_BIN_FOREACH (each, command, &search->bins) {
         search->count += each->counts.messages + bin_lag_count(each);
         context->definitions += bin_has_definition(each);
-        count++;
     }
-    if (command->options.is_dry_run || bin == NULL)
+    if (command->options.is_dry_run)
         return;
-    batch_begin(b, true);
-    audit_trash_delete(b, bin, search->count, count - 1);
     while (bin != NULL) { /* bound: TRASH_BINS_MAX */
         uint64_t number = bin->number;
+        batch_begin(b, true);
+        audit_trash_delete(b, bin, bin->counts.messages + bin_lag_count(bin));
         trash_delete_bin(b, bin);
         bin = selected_bin_from(command, &search->bins, number + 1);
     }
