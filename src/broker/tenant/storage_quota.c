@@ -51,8 +51,8 @@ storage_quota_is_within(const struct broker *b,
 static uint64_t
 counted_twice_bytes(const struct account *a)
 {
-    return min_u64(a->bytes[ACCOUNT_IN_FLIGHT],
-                   min_u64(a->bytes[ACCOUNT_MESSAGES], a->bytes[ACCOUNT_BACKLOG]));
+    uint64_t resident_bytes = a->bytes[ACCOUNT_MESSAGES] + a->bytes[ACCOUNT_COPIES];
+    return min_u64(a->bytes[ACCOUNT_IN_FLIGHT], min_u64(resident_bytes, a->bytes[ACCOUNT_BACKLOG]));
 }
 
 /* Updates the limit of a tenant that is beyond its share, and returns true if cost_bytes are within it.

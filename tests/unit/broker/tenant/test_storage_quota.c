@@ -491,6 +491,47 @@ START_TEST(a_publish_that_passes_the_share_renews_no_overdraft)
 }
 END_TEST
 
+/* The jobs in flight exceed the smallest overdraft, and their file stays for the last job. */
+START_TEST(jobs_that_were_delivered_from_a_file_use_up_no_overdraft)
+{
+    const size_t job_bytes = 600000;
+    world_init_paging(&n.w, &(struct broker_options){.seed = 1,
+                                                     .messages_bytes = 32 * MEMORY_BYTES,
+                                                     .resident_bytes = 2048,
+                                                     .segment_bytes = 8u << 20});
+    world_lead(&n.w);
+    create_keys();
+    create_queue(&n.w, "other");
+    ck_assert_uint_eq(news_create_topic(&n), 0);
+    news_set(&n, "news", SETTING_ARCHIVE_MAX_BYTES, 0);
+    ck_assert_uint_eq(news_subscribe(&n, "demo", (struct filter){}, 0), 0);
+    for (int i = 0; i < 12; i++)
+        ck_assert_uint_eq(tenant_send(&n.w, "FLOOD", _i ? "news" : "demo", job_bytes, NULL), 0);
+    for (int i = 0; i < 30; i++) {
+        world_tick(&n.w, 100);
+        world_commit(&n.w);
+    }
+    n.w.b->disk.capacity_bytes = 1;
+    broker_set_free_space(n.w.b, STORE_BACKLOG,
+                          (struct disk_space){DISK_BYTES, .margin_bytes = DISK_BYTES});
+    ck_assert_uint_eq(send_as("FLOOD", "demo", NULL), FAILURE_NO_DISK_SPACE);
+
+    uint64_t stored_bytes = usage("FLOOD");
+    for (int i = 0; i < 6; i++) {
+        struct api_request *request = demo_request(API_RECEIVE, 2, 1);
+        struct api_request *reply = execute(&n.w, request);
+        for (int ticks = 0; reply == NULL; ticks++, reply = next_reply(&n.w)) {
+            ck_assert_int_lt(ticks, 10);
+            world_tick(&n.w, 10);
+        }
+        ck_assert_uint_eq(reply->message_count, 1);
+        rpc_free(&reply->rpc);
+    }
+    ck_assert_uint_gt(usage("FLOOD"), stored_bytes + 2 * LIMIT_TEXT_MESSAGE_BYTES);
+    ck_assert_uint_eq(tenant_send(&n.w, "FLOOD", "other", job_bytes, NULL), 0);
+}
+END_TEST
+
 /* --- Dead-letter queues --- */
 
 START_TEST(dead_letters_stay_in_their_queue_while_the_target_is_full)
@@ -573,6 +614,7 @@ suite_storage_quota(void)
     tcase_add_test(tc, a_flood_of_many_paused_topics_is_rejected_before_other_keys);
     tcase_add_test(tc, workers_can_publish_results_when_their_jobs_have_used_the_share);
     tcase_add_test(tc, a_publish_that_passes_the_share_renews_no_overdraft);
+    tcase_add_loop_test(tc, jobs_that_were_delivered_from_a_file_use_up_no_overdraft, 0, 2);
     tcase_add_loop_test(tc, dead_letters_stay_in_their_queue_while_the_target_is_full, 0, 2);
     tcase_add_test(tc, a_full_dead_letter_queue_does_not_stop_its_subscription);
     suite_add_tcase(suite, tc);
