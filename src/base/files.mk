@@ -11,6 +11,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/crc32c.c src/base/crc32c.h \
 	src/base/exit_code.h \
 	src/base/fingerprint.c src/base/fingerprint.h \
+	src/base/key_hash.c src/base/key_hash.h \
 	src/base/file.c src/base/file.h \
 	src/base/histogram.c src/base/histogram.h \
 	src/base/io_watch.c src/base/io_watch.h \

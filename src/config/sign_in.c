@@ -24,7 +24,7 @@ add_group(struct sign_in_config *config, const char *entry, size_t size)
     struct sign_in_group group = {0};
     if (equals != NULL)
         group = (struct sign_in_group){trim(entry, equals), trim(equals + 1, entry + size)};
-    if (group.name.size == 0 || !key_token_is_valid(group.key, LIMIT_ACCESS_ID_BYTES))
+    if (group.name.size == 0 || !key_id_is_valid(group.key))
         return "sign-in-groups: expected GROUP=KEY entries that are separated by commas, "
                "where KEY is the id of an access key";
     if (slice_equal(group.key, config->proxy_key))
@@ -42,7 +42,7 @@ sign_in_config_parse(const char *key, const char *groups, struct sign_in_config 
     *ret_config = (struct sign_in_config){.proxy_key = slice_from_text(key)};
     if ((key[0] == '\0') != (groups[0] == '\0'))
         return "sign-in-key and sign-in-groups must be set together";
-    if (key[0] != '\0' && !key_token_is_valid(ret_config->proxy_key, LIMIT_ACCESS_ID_BYTES))
+    if (key[0] != '\0' && !key_id_is_valid(ret_config->proxy_key))
         return "sign-in-key: expected the id of an access key, without its secret";
     while (*groups != '\0' && error == NULL) {
         size_t size = strcspn(groups, ",");

@@ -73,7 +73,7 @@ function outageScreen(onEnd) {
 
 /** Signs in. Returns null on success, and otherwise { message, isTemporary }. */
 async function tryKey(id, secret) {
-  if (!/^[\w-]+$/.test(id) || !/^\P{Cc}+$/u.test(secret)) return { message: WRONG_KEY };
+  if (!/^[\w.@-]+$/.test(id) || !/^\P{Cc}+$/u.test(secret)) return { message: WRONG_KEY };
   try {
     await checkKey(id, secret);
   } catch (error) {

@@ -118,7 +118,8 @@ access_key_of(const struct access_keys *set, struct credential credential)
     const struct access_key *key = access_key_by_number(set, credential.key);
     if (key == NULL || credential.generation == 0 || credential.generation == key->generation)
         return key;
-    return key->secret_size[1] > 0 && credential.generation == key->generation - 1 ? key : NULL;
+    bool has_previous = key->secret_size[1] > 0 || key->hash_size[1] > 0;
+    return has_previous && credential.generation == key->generation - 1 ? key : NULL;
 }
 
 struct hosted_name
@@ -238,6 +239,8 @@ access_key_viewer(const struct access_key *key)
     *viewer = *key;
     memset(viewer->secret, 0, sizeof viewer->secret);
     memset(viewer->secret_size, 0, sizeof viewer->secret_size);
+    memset(viewer->hash, 0, sizeof viewer->hash);
+    memset(viewer->hash_size, 0, sizeof viewer->hash_size);
     return viewer;
 }
 
@@ -394,7 +397,7 @@ bool
 access_login_read(struct slice pair, struct access_login *ret_login)
 {
     struct slice id = split_next(&pair, ':');
-    if (!is_word(id, ACCESS_ID_BYTES) || !key_secret_is_valid(pair))
+    if (!key_id_is_valid(id) || !key_secret_is_valid(pair))
         return false;
     memset(ret_login, 0, sizeof *ret_login);
     memcpy(ret_login->id, id.data, id.size);
@@ -409,7 +412,8 @@ access_has_secret(const struct access_key *key,
                   struct credential *ret_credential)
 {
     for (unsigned i = 0; i < (now_ms < key->until_ms ? 2u : 1u); i++) {
-        if (access_is_same_secret(slice_of(key->secret[i], key->secret_size[i]), secret)) {
+        if (access_is_same_secret(slice_of(key->secret[i], key->secret_size[i]), secret) ||
+            key_hash_matches(slice_of(key->hash[i], key->hash_size[i]), secret)) {
             *ret_credential = access_credential(key, i);
             return true;
         }

@@ -12,19 +12,19 @@
  * (base/text/virtual_host.h).
  *
  * Secrets are stored unhashed, because verifying a request signature requires the
- * secret itself. */
+ * secret itself. A key imported from RabbitMQ has only a hash, so it cannot sign. */
 #ifndef HF_RPC_ACCESS_H
 #define HF_RPC_ACCESS_H
 
 #include "base/bytes.h"
+#include "base/key_hash.h"
 #include "base/limits.h"
 #include "base/text/virtual_host.h"
 #include "queue/record/record_fields.h"
 
 #include <stdatomic.h>
 
-/* The maximum lengths of an access key's id, secret and rules. Ids and secrets consist
- * of A-Z a-z 0-9 - _. */
+/* The maximum lengths of an access key's id, secret and rules (base/text/key_token.h). */
 #define ACCESS_ID_BYTES     LIMIT_ACCESS_ID_BYTES
 #define ACCESS_SECRET_BYTES LIMIT_ACCESS_SECRET_BYTES
 #define ACCESS_RULES_BYTES  LIMIT_ACCESS_RULES_BYTES
@@ -72,8 +72,9 @@ struct access_rule {
  * interrupt clients. */
 struct access_key {
     uint8_t id_size;
-    /* The sizes of the current and the previous secret. 0 if that secret is absent. */
+    /* The sizes of the current and the previous secret. 0 if that secret is absent or hashed. */
     uint8_t secret_size[2];
+    uint8_t hash_size[2]; /* 0 unless that secret is hashed. */
     uint8_t rule_count;
     /* True if the key expires and lacks admin on *. It must not obtain a lasting credential. */
     bool is_temporary;
@@ -86,6 +87,7 @@ struct access_key {
     uint64_t until_ms;
     char id[ACCESS_ID_BYTES];
     char secret[2][ACCESS_SECRET_BYTES];
+    uint8_t hash[2][KEY_HASH_SHA512_BYTES];
     struct access_rule rules[ACCESS_RULES];
     char patterns[ACCESS_RULES_BYTES]; /* The patterns of all rules, without separators. */
 };

@@ -7,6 +7,7 @@ tests_unit_test_ctl_SOURCES = \
 	tests/unit/ctl/test_notices.c \
 	tests/unit/ctl/test_options.c \
 	tests/unit/ctl/test_policies.c \
+	tests/unit/ctl/test_users.c \
 	tests/unit/ctl/test_progress.c \
 	tests/unit/ctl/test_reply.c \
 	tests/unit/ctl/test_table.c \

@@ -13,6 +13,7 @@
 #include "base/json/json.h"
 #include "base/mem.h"
 #include "base/text/calendar.h"
+#include "base/text/key_token.h"
 #include "base/text/quantity.h"
 #include "base/text/text.h"
 #include "broker/core/audit.h"
@@ -163,10 +164,8 @@ set_key(struct command *command, struct record_access *key, const char *old_secr
                      (int)key->id.size, (const char *)key->id.data, secret);
         command_wait_batch(command, batch);
     } else if (st == ST_INVALID) {
-        command_fail(command, EXIT_USAGE,
-                     "'%.*s' is not a valid access key name: use 1 to %d characters "
-                     "from A-Z, a-z, 0-9, '-' and '_'",
-                     (int)key->id.size, (const char *)key->id.data, LIMIT_ACCESS_ID_BYTES);
+        command_fail(command, EXIT_USAGE, "'%.*s' is not a valid access key name: use " KEY_ID_RULE,
+                     (int)key->id.size, (const char *)key->id.data);
     } else if (st == ST_RANGE) {
         command_fail(command, EXIT_REFUSED,
                      "the cluster has the maximum of %d access keys: delete one first",
@@ -245,6 +244,9 @@ describe_key(struct command *command, const struct record_access *key)
     print_time(command,
                access_has_expired(key, wall_ms(command)) ? "\nEXPIRED    " : "\nexpires    ",
                key->expires_ms);
+    if (key_hash_is_valid(key->secrets[0]))
+        bytes_put_text(&command->text, "\nsecret     a password from RabbitMQ, which cannot sign "
+                                       "SQS or SMQ requests until 'key rotate' replaces it");
     key_quotas_show(command, &w, tenant_find(command_state(command), key->id));
     if (command->context != NULL) {
         key_change_put(command->context, &w);
@@ -390,6 +392,17 @@ handle_key_delete(struct command *command)
         command_fail_status(command, st, "");
 }
 
+/* A move compares this member between two clusters. */
+static void
+put_exported_secret(struct json_writer *w, struct slice stored)
+{
+    struct bytes text = {.is_secret = true};
+    if (key_hash_is_valid(stored))
+        base64_put(&text, stored);
+    json_put_text(w, "secret", text.size > 0 ? slice_of(text.data, text.size) : stored);
+    bytes_fini(&text);
+}
+
 void
 handle_key_export(struct command *command)
 {
@@ -405,7 +418,7 @@ handle_key_export(struct command *command)
     base64_encode(slice_of(encoded.data, encoded.size),
                   bytes_extend(&text, base64_encoded_size(encoded.size)));
     struct json_writer w = command_begin_json(command);
-    json_put_text(&w, "secret", key->secrets[0]);
+    put_exported_secret(&w, key->secrets[0]);
     put_key(command, &w, key);
     json_put_text(&w, "data", slice_of(text.data, text.size));
     json_object_end(&w);

@@ -8,6 +8,8 @@
 
 /* The rules as parts of error messages. */
 #define KEY_SECRET_RULE "1 to 64 bytes of printable UTF-8, without a space at either end"
+#define KEY_ID_RULE                                                                                \
+    "1 to 64 characters from A-Z, a-z, 0-9, '-' and '_', or after the first also '.' and '@'"
 #define KEY_PAIR_RULE                                                                              \
     "expected ID:SECRET, where ID has 1 to 64 characters from A-Z, a-z, 0-9, '-' and '_', and "    \
     "SECRET has " KEY_SECRET_RULE
@@ -22,6 +24,18 @@ key_token_is_valid(struct slice text, size_t max_bytes)
             return false;
     }
     return text.size > 0 && text.size <= max_bytes;
+}
+
+/* Returns true if the text follows KEY_ID_RULE. A path or URL would lose the ids "." and "..". */
+static inline bool
+key_id_is_valid(struct slice text)
+{
+    for (size_t i = 0; i < text.size; i++) {
+        bool is_separator = i > 0 && (text.data[i] == '.' || text.data[i] == '@');
+        if (!is_separator && !key_token_is_valid(slice_of(text.data + i, 1), 1))
+            return false;
+    }
+    return text.size > 0 && text.size <= LIMIT_ACCESS_ID_BYTES;
 }
 
 /* Returns true if the text follows KEY_SECRET_RULE. HTTP headers and configuration files would drop a

@@ -15,8 +15,8 @@ broker_set_access(struct broker *b, const struct record_access *access, uint64_t
     const char *error = NULL;
     if (!b->is_leading)
         return ST_NOTLEADER;
-    if (!key_token_is_valid(access->id, LIMIT_ACCESS_ID_BYTES) ||
-        !(key_secret_is_valid(access->secrets[0]) ||
+    if (!key_id_is_valid(access->id) ||
+        !(key_secret_is_valid(access->secrets[0]) || key_hash_is_valid(access->secrets[0]) ||
           (access->secrets[0].size == 0 && access_find(b->state, access->id) == NULL) ||
           access_keeps_secret(b->state, access)) ||
         access_rules_parse(access->rules, &key, &error) != ST_OK)

@@ -15,9 +15,14 @@ access_fill_key(struct access_key *key, const struct record_access *fields)
     key->id_size = (uint8_t)fields->id.size;
     memcpy(key->id, fields->id.data, fields->id.size);
     for (int i = 0; i < 2; i++) {
-        key->secret_size[i] = (uint8_t)fields->secrets[i].size;
-        if (fields->secrets[i].size > 0)
-            memcpy(key->secret[i], fields->secrets[i].data, fields->secrets[i].size);
+        const struct slice stored = fields->secrets[i];
+        if (key_hash_is_valid(stored)) {
+            key->hash_size[i] = (uint8_t)stored.size;
+            memcpy(key->hash[i], stored.data, stored.size);
+        } else if (stored.size > 0) {
+            key->secret_size[i] = (uint8_t)stored.size;
+            memcpy(key->secret[i], stored.data, stored.size);
+        }
     }
     key->until_ms = fields->until_ms;
     key->generation = fields->generation;

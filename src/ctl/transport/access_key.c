@@ -26,7 +26,7 @@ static bool
 parse_words(const char *text, struct admin_key *key)
 {
     char more = 0;
-    if (sscanf(text, " %128[A-Za-z0-9_-]: %128[^\t\r\n] %c", key->id, key->secret, &more) == 2) {
+    if (sscanf(text, " %128[A-Za-z0-9_.@-]: %128[^\t\r\n] %c", key->id, key->secret, &more) == 2) {
         for (size_t size = strlen(key->secret); key->secret[size - 1] == ' ';)
             key->secret[--size] = '\0';
         return true;

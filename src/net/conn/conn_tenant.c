@@ -133,11 +133,8 @@ predict_tenant(const struct conn *c, const struct login_fields *login)
     struct slice password = slice_of(login->password, login->password_size);
     const struct access_key *key =
         access_key_find(keys, slice_of(login->username, login->username_size));
-    bool has_secret = false;
-    for (unsigned i = 0; key != NULL && i < 2; i++)
-        has_secret |=
-            access_is_same_secret(password, slice_of(key->secret[i], key->secret_size[i]));
-    if (!has_secret)
+    struct credential credential;
+    if (key == NULL || !access_has_secret(key, password, 0, &credential))
         key = access_key_find(keys, slice_from_text(c->queue->owner));
     if (key == NULL && keys->expired != NULL)
         key = access_key_find(keys->expired, slice_from_text(c->queue->owner));

@@ -3,6 +3,7 @@
  * sizes also guarantee that each size fits the field that encodes it. */
 #include "queue/record/record_check.h"
 
+#include "base/key_hash.h"
 #include "base/topic_name.h"
 #include "filter/bindings.h"
 #include "queue/backlog/backlog_internal.h"
@@ -108,6 +109,12 @@ record_producer_is_valid(const struct record_producer *producer)
            producer->account <= ACCOUNT_ID_MAX;
 }
 
+static bool
+is_stored_secret(struct slice secret)
+{
+    return secret.size <= LIMIT_ACCESS_SECRET_BYTES || key_hash_is_valid(secret);
+}
+
 bool
 record_access_is_valid(const struct record_access *access)
 {
@@ -115,8 +122,7 @@ record_access_is_valid(const struct record_access *access)
         if (access->quotas.values[id] > QUOTA_MAX && access->quotas.values[id] != QUOTA_UNLIMITED)
             return false;
     return record_is_access_id(access->id) && access->quotas.explicit_mask >> QUOTA_COUNT == 0 &&
-           access->secrets[0].size <= LIMIT_ACCESS_SECRET_BYTES &&
-           access->secrets[1].size <= LIMIT_ACCESS_SECRET_BYTES &&
+           is_stored_secret(access->secrets[0]) && is_stored_secret(access->secrets[1]) &&
            access->rules.size <= LIMIT_ACCESS_RULES_BYTES && is_time(access->until_ms) &&
            is_time(access->created_ms) && is_time(access->used_ms) && is_time(access->expires_ms) &&
            (access->until_ms != 0) == (access->secrets[1].size != 0);

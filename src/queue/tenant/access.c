@@ -2,6 +2,7 @@
 #include "queue/tenant/access.h"
 
 #include "base/fingerprint.h"
+#include "base/key_hash.h"
 #include "base/limits.h"
 #include "base/mem.h"
 #include "queue/record/record_check.h"
@@ -164,9 +165,11 @@ revoke_secret(struct state *s, struct slice id, struct slice secret)
 static void
 change(struct state *s, struct stored_access *old, struct stored_access *now)
 {
+    /* From version 3, the digest lacks the id, so that it applies to every key. */
     if (old != NULL && old->fields.secrets[0].size > 0 &&
         (now == NULL || !slice_equal(old->fields.secrets[0], now->fields.secrets[0])))
-        revoke_secret(s, old->fields.id, old->fields.secrets[0]);
+        revoke_secret(s, format_has(s->format_version, 3) ? slice_from_text("") : old->fields.id,
+                      old->fields.secrets[0]);
     /* A key without a secret still admits client certificates and people who sign in. */
     if (old != NULL && now == NULL)
         revoke_secret(s, old->fields.id, slice_from_text(""));
@@ -220,11 +223,21 @@ access_delete(struct state *s, struct slice id)
 bool
 access_is_revoked(const struct state *s, struct slice id, struct slice secret)
 {
-    uint64_t digest = digest_of(id, secret);
-    for (size_t at = 0; at < s->revoked.size; at += ACCESS_DIGEST_BYTES)
-        if (get_u64(s->revoked.data + at) == digest)
+    uint64_t of_id = digest_of(id, secret), of_any = digest_of(slice_from_text(""), secret);
+    for (size_t at = 0; at < s->revoked.size; at += ACCESS_DIGEST_BYTES) {
+        uint64_t digest = get_u64(s->revoked.data + at);
+        if (digest == of_id || digest == of_any)
             return true;
+    }
     return false;
+}
+
+bool
+access_needs_version_3(const struct record_access *key)
+{
+    return key_hash_is_valid(key->secrets[0]) || key_hash_is_valid(key->secrets[1]) ||
+           slice_contains(key->id, slice_from_text(".")) ||
+           slice_contains(key->id, slice_from_text("@"));
 }
 
 void
@@ -240,6 +253,8 @@ code_access(struct record_codec c, struct record_access *fields)
     CODE_SLICE(c, fields->id, CODE_U8);
     for (int i = 0; i < 2; i++)
         CODE_SLICE(c, fields->secrets[i], CODE_U8);
+    if (access_needs_version_3(fields))
+        code_require_version(c, 3);
     CODE_U64(c, fields->until_ms);
     CODE_U32(c, fields->generation);
     CODE_SLICE(c, fields->rules, CODE_U16);

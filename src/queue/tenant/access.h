@@ -2,7 +2,7 @@
  * stored as text that the leader has validated. The broker builds the parsed key set
  * for the network threads (rpc/access.h) from this data.
  *
- * When a key is deleted or gets another secret, the state remembers a digest of its id and old
+ * When a key is deleted or gets another secret, the state remembers a digest of its old
  * secret, even if that secret has a grace period. Beyond ACCESS_REVOKED_MAX, it forgets the oldest.
  * Only an administrator can cause that. The digests would let a reader test guesses of a secret, so
  * no reply or log line may contain them. */
@@ -40,8 +40,12 @@ access_has_expired(const struct record_access *key, uint64_t wall_ms)
     return key->expires_ms != 0 && key->expires_ms <= wall_ms;
 }
 
-/* Returns true if the key with this id has lost this secret, even if it has it again. The empty
- * secret counts as lost after a deletion. Takes linear time. */
+/* Returns true if the key with these fields needs format version 3. */
+bool access_needs_version_3(const struct record_access *key);
+
+/* Returns true if any key has lost this secret, even if it has it again. A loss before format version
+ * 3 counts only for the key's own id. The empty secret counts as lost after the deletion of the key
+ * with this id. Takes linear time. */
 bool access_is_revoked(const struct state *s, struct slice id, struct slice secret);
 
 /* Forgets all revoked secrets. Only for a state without an undo log, from which a backup is

@@ -15,6 +15,7 @@ main(void)
     srunner_add_suite(runner, exit_suite());
     srunner_add_suite(runner, login_suite());
     srunner_add_suite(runner, policies_suite());
+    srunner_add_suite(runner, users_suite());
     srunner_add_suite(runner, notices_suite());
     srunner_run_all(runner, CK_NORMAL);
     int failed = srunner_ntests_failed(runner);

@@ -10,6 +10,7 @@ Suite *login_suite(void);
 Suite *notices_suite(void);
 Suite *options_suite(void);
 Suite *policies_suite(void);
+Suite *users_suite(void);
 Suite *progress_suite(void);
 Suite *table_suite(void);
 Suite *tally_suite(void);

@@ -106,6 +106,22 @@ is_revoked(const struct state *s, const char *secret)
     return access_is_revoked(s, BILLING, slice_from_text(secret));
 }
 
+/* The previous release must compute the same digest from the same log. */
+START_TEST(a_revocation_in_version_2_applies_only_to_its_id)
+{
+    struct state *s = state_new();
+    struct record record = rig_sample(RECORD_ACCESS_SET);
+    s->format_version = 2;
+    state_apply_record(s, &record, s->timestamp_ms);
+    record.type = RECORD_ACCESS_DELETE;
+    state_apply_record(s, &record, s->timestamp_ms);
+    s->format_version = 3;
+    ck_assert(is_revoked(s, "s3cret"));
+    ck_assert(!access_is_revoked(s, slice_from_text("other"), slice_from_text("s3cret")));
+    state_free(s);
+}
+END_TEST
+
 START_TEST(a_replaced_or_deleted_secret_is_revoked)
 {
     struct rig rig;
@@ -119,9 +135,10 @@ START_TEST(a_replaced_or_deleted_secret_is_revoked)
     propose(&rig, &record);
     rig_commit(&rig, 3);
     ck_assert(is_revoked(rig.b, "s3cret") && !is_revoked(rig.b, "another"));
-    ck_assert(!access_is_revoked(rig.b, slice_from_text("other"), slice_from_text("s3cret")));
+    ck_assert(access_is_revoked(rig.b, slice_from_text("other"), slice_from_text("s3cret")));
     record.type = RECORD_ACCESS_DELETE;
     propose(&rig, &record);
+    ck_assert(!access_is_revoked(rig.a, slice_from_text("other"), slice_from_text("")));
     ck_assert(is_revoked(rig.a, "another") && is_revoked(rig.a, ""));
     rig_rollback(&rig);
     ck_assert(is_revoked(rig.a, "s3cret") && !is_revoked(rig.a, "another"));
@@ -193,6 +210,7 @@ suite_access(void)
     tcase_add_test(tc, replacing_and_deleting_a_key_are_rolled_back_completely);
     tcase_add_test(tc, a_recreated_key_has_a_new_number_and_the_old_queues);
     tcase_add_test(tc, a_replaced_or_deleted_secret_is_revoked);
+    tcase_add_test(tc, a_revocation_in_version_2_applies_only_to_its_id);
     tcase_add_test(tc, the_oldest_revocation_is_forgotten_and_returns_with_a_rollback);
     tcase_add_test(tc, an_automatic_quota_allows_nine_tenths_of_what_others_have_left);
     suite_add_tcase(suite, tc);

@@ -18,8 +18,6 @@
 
 #include <string.h>
 
-#define TOKEN_RULE "use 1 to %d characters from A-Z, a-z, 0-9, '-' and '_'"
-
 struct key_fields {
     struct field list[3];
 };
@@ -100,9 +98,8 @@ read_key(struct item *item, struct record_access *key)
     struct slice secret = slice_from_text(item->secret);
     struct access_key rules = {0};
     const char *error = "the rules are too long";
-    if (!key_token_is_valid(key->id, LIMIT_ACCESS_ID_BYTES))
-        return item_fail(item, EXIT_USAGE, "invalid name of an access key: " TOKEN_RULE,
-                         LIMIT_ACCESS_ID_BYTES);
+    if (!key_id_is_valid(key->id))
+        return item_fail(item, EXIT_USAGE, "invalid name of an access key: use " KEY_ID_RULE);
     if (secret.size > 0 && !key_secret_is_valid(secret))
         return item_fail(item, EXIT_USAGE, "invalid secret: use " KEY_SECRET_RULE);
     const char *mistake = secret_find_error(secret, false);
@@ -239,8 +236,57 @@ refuse_own(struct item *item)
                      "permission on *: use another key or the control socket");
 }
 
+/* Checks that the cluster can store the key, and stores it. */
 static bool
-define_cb(struct item *item)
+admit(struct item *item, const struct record_access *key, bool differs)
+{
+    if (access_needs_version_3(key) && !format_has(item->state->format_version, 3))
+        return item_fail(item, item->is_foreign ? EXIT_USAGE : EXIT_REFUSED,
+                         "a password from RabbitMQ or an id with '.' or '@' needs format version "
+                         "3: upgrade all nodes, and run 'holdfastctl cluster format-version 3'");
+    if (item->is_new &&
+        item->state->access.count + item_tally(item, TALLY_KEYS, 1) > LIMIT_ACCESS_KEYS)
+        return item_fail(item, EXIT_REFUSED,
+                         "a cluster can have at most %d access keys: delete some first",
+                         LIMIT_ACCESS_KEYS);
+    return key_change_check(item->key_change, item->command) && store(item, key, differs);
+}
+
+/* Creates the key for a user of RabbitMQ, and never changes an existing key. holdfastctl reports
+ * EXIT_USAGE as a skip. `hash` is an empty buffer. */
+static bool
+import_user(struct item *item, struct bytes *hash)
+{
+    static const char *const members[] = {"quotas{}", "name", "password-hash", NULL};
+    const struct record_access none = {.id = slice_from_text(item->name)};
+    const struct stored_access *stored = access_find(item->state, none.id);
+    struct record_access key = none;
+    if (!caller_has(item->command, ACCESS_ADMIN, ALL_NAMES))
+        return item_fail(item, EXIT_USAGE, "importing it needs the admin permission on *");
+    if (!item_read(item, "key", "create", members) || !read_key(item, &key))
+        return false;
+    if (!key_hash_parse(slice_from_text(item_at(item, "password-hash", NULL)->text), hash))
+        return item_fail(item, EXIT_USAGE, "its password hash is malformed");
+    (void)item_at(item, NULL, NULL);
+    key.secrets[0] = slice_of(hash->data, hash->size);
+    if (stored != NULL)
+        return (access_keeps_secret(item->state, &key) &&
+                slice_equal(stored->fields.rules, key.rules)) ||
+               item_fail(item, EXIT_USAGE,
+                         "a key with this id and another secret or other rules exists, and stays "
+                         "as it is");
+    work_charge(item->broker, item->state->revoked.size / ACCESS_DIGEST_BYTES);
+    if (!item->is_reinstated && access_is_revoked(item->state, key.id, key.secrets[0]))
+        return item_fail(item, EXIT_USAGE,
+                         "its password has been revoked. If it has not leaked, add --reinstate %s",
+                         item->name);
+    item->is_changed = item->is_new = true;
+    compare(item, &none, &key);
+    return admit(item, &key, true);
+}
+
+static bool
+define_key(struct item *item)
 {
     static const char *const members[] = {"quotas{}", "secret-env", "secret-file", NULL};
     struct slice id = slice_from_text(item->name);
@@ -276,16 +322,17 @@ define_cb(struct item *item)
     if (item->is_startup && item->is_changed)
         item->warning = find_objection(item, &old, &key);
     item->is_withheld = item->warning != NULL;
-    if (item->is_withheld)
-        return true;
-    if (item->is_new &&
-        item->state->access.count + item_tally(item, TALLY_KEYS, 1) > LIMIT_ACCESS_KEYS)
-        return item_fail(item, EXIT_REFUSED,
-                         "a cluster can have at most %d access keys: delete some first",
-                         LIMIT_ACCESS_KEYS);
-    if (!key_change_check(item->key_change, item->command))
-        return false;
-    return store(item, &key, item->is_changed || key.definition != old.definition);
+    return item->is_withheld ||
+           admit(item, &key, item->is_changed || key.definition != old.definition);
+}
+
+static bool
+define_cb(struct item *item)
+{
+    struct bytes hash = {.is_secret = true};
+    bool is_done = item->is_foreign ? import_user(item, &hash) : define_key(item);
+    bytes_fini(&hash);
+    return is_done;
 }
 
 static bool

@@ -356,7 +356,7 @@ skip_unsupported(struct run *r, struct definition *d, const struct json_node *re
     const struct references refs = definition_references(d);
     const struct json_node *entry =
         json_tree_has(d->node, "declaration") ? json_tree_get(d->node, "declaration") : d->node;
-    bool is_exchange = d->section->stage == STAGE_TOPICS;
+    bool is_exchange = d->section->stage == STAGE_TOPICS, is_user = d->section->has_secrets;
     long code = strtol(json_tree_get(failure, "exit")->text, NULL, 10);
     const char *reason = code == CTL_USAGE ? json_tree_get(failure, "error")->text : NULL;
     if (code == CTL_NOT_FOUND)
@@ -374,8 +374,11 @@ skip_unsupported(struct run *r, struct definition *d, const struct json_node *re
         is_exchange &&
         slice_begins_with(slice_from_text(json_tree_get(entry, "name")->text), "amq.rabbitmq.");
     if (d->is_excluded)
-        definitions_skip(&r->file, is_own ? SKIP_IS_HARMLESS : SKIP_AFFECTS_MESSAGES,
-                         is_exchange ? "exchange" : d->section->noun, entry, reason);
+        definitions_skip(&r->file, is_own || is_user ? SKIP_IS_HARMLESS : SKIP_AFFECTS_MESSAGES,
+                         is_exchange ? "exchange"
+                         : is_user   ? "user"
+                                     : d->section->noun,
+                         entry, reason);
     else if (json_tree_has(result, "ignored"))
         definitions_skip(&r->file,
                          is_true(result, "affects_messages") ? SKIP_AFFECTS_MESSAGES
@@ -619,8 +622,8 @@ store(struct run *r, enum stage stage)
     for (size_t i = 0; i < r->file.count; i++) {
         struct definition *d = &r->file.items[i];
         bool is_due = is_early ? d->stage == STAGE_POLICIES && d->is_new : d->stage == stage;
-        d->is_selected = (d->is_changed || d->section->has_secrets) && !d->is_withheld && is_due &&
-                         !is_own_key(r, d);
+        d->is_selected = (d->is_changed || d->section->has_secrets) && !d->is_withheld &&
+                         !d->is_excluded && is_due && !is_own_key(r, d);
         if (d->section->stage == STAGE_POLICIES)
             d->flag = is_early ? "early" : d->is_unfinished ? "created" : NULL;
         else if (d->section->stage == STAGE_QUEUES)

@@ -3,6 +3,7 @@
 
 #include "base/text/virtual_host.h"
 #include "ctl/commands/definitions/definitions_policy.h"
+#include "ctl/commands/definitions/definitions_users.h"
 
 #include <stdio.h>
 
@@ -15,8 +16,6 @@ static const struct foreign_list {
     {"queues", "queue", "queues", NULL},
     {"exchanges", "exchange", "topics", NULL},
     {"bindings", "binding", "bindings", NULL},
-    {"users", "user", NULL, "create an access key with 'key create'"},
-    {"permissions", "permission", NULL, "give the access key a rule with --allow"},
     {"topic_permissions", "topic permission", NULL, "permissions do not depend on routing keys"},
     {"parameters", "parameter", NULL, "shovels, federation and limits of vhosts are not supported"},
     {"global_parameters", "global parameter", NULL, "Holdfast has no equivalent"},
@@ -218,7 +217,8 @@ convert_list(struct definitions *file, struct json_writer *w, const struct json_
     const struct foreign_list *l = LISTS;
     bool has_parameters = strcmp(list->key, "parameters") == 0;
     if (strcmp(list->key, "metadata") == 0 || strcmp(list->key, "policies") == 0 ||
-        strcmp(list->key, "vhosts") == 0)
+        strcmp(list->key, "vhosts") == 0 || strcmp(list->key, "users") == 0 ||
+        strcmp(list->key, "permissions") == 0)
         return;
     while (l->name != NULL && strcmp(l->name, list->key) != 0)
         l++;
@@ -254,7 +254,7 @@ is_export(const struct json_node *root)
 bool
 definitions_convert_rabbitmq(struct definitions *file, struct json_tree_error *ret_error)
 {
-    struct bytes text = {0};
+    struct bytes text = {.is_secret = true};
     struct json_writer w;
     file->is_foreign = is_export(&file->root);
     if (!file->is_foreign)
@@ -264,6 +264,7 @@ definitions_convert_rabbitmq(struct definitions *file, struct json_tree_error *r
     for (uint32_t i = 0; i < file->root.count; i++)
         convert_list(file, &w, &file->root.children[i]);
     put_hosts(file, &w);
+    definitions_put_users(file, &w);
     definitions_put_policies(file, &w);
     json_object_end(&w);
     json_tree_fini(&file->root);
