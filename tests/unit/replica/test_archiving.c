@@ -271,8 +271,7 @@ START_TEST(an_install_repairs_a_segment_that_was_listed_before)
 }
 END_TEST
 
-/* This is a regression test. In the simulator run with seed 1971, the node that had the
- * last intact copy of an archive segment was removed from the cluster. */
+/* A removal must not take the node that has the last intact copy of an archive segment. */
 START_TEST(the_other_nodes_are_needed_while_one_node_lacks_segments)
 {
     uint64_t total_bytes = workers[_i].files.total_bytes;
