@@ -1,11 +1,13 @@
 // The client for the admin API of the node that served this page (see holdfast-admin(7)). This module also checks the
 // permissions of the signed-in access key.
 import { selectedKey, storedKey } from "./credentials.js";
-import { MINUTE, SECOND, sentence, splitHost, splitName } from "./format.js";
+import { MINUTE, SECOND, sentence, splitHost, splitName, withLocalTimes } from "./format.js";
+import { learnNames } from "./names.js";
 
 const REQUEST_TIMEOUT = 15 * SECOND; // longer than a node waits for a reply from the leader
 /** A filter makes the leader read the whole backlog. The node replies with an error if that makes no progress. */
 const FILTER_TIMEOUT = 30 * MINUTE;
+const NAMES_TIMEOUT = 3 * SECOND; // shorter than the idle timeout of the event stream
 const EXIT_NO_LEADER = 3;
 const EXIT_REFUSED = 7;
 
@@ -15,7 +17,7 @@ export class ApiError extends Error {
    * code, if they are known. outdated is the member of that name in the reply.
    */
   constructor(status, message, exit, code, outdated) {
-    super(sentence(message));
+    super(sentence(withLocalTimes(message)));
     this.status = status;
     this.exit = exit;
     this.code = code;
@@ -145,9 +147,17 @@ async function post(path, fields, read, signal = timeLimit(fields), key = stored
   }
 }
 
+const lookUpNames = (names) =>
+  post("queue/names", { names }, (response) => response.json(), AbortSignal.timeout(NAMES_TIMEOUT));
+
+async function parseReply(text) {
+  await learnNames(text, lookUpNames);
+  return JSON.parse(text);
+}
+
 /** Runs an admin command, such as runCommand("queue/show", { name }), and returns its reply. Throws an ApiError. */
 export const runCommand = (command, fields = {}, signal, key) =>
-  post(command, fields, (response) => response.json(), signal, key);
+  post(command, fields, async (response) => parseReply(await response.text()), signal, key);
 
 /** Sends a base protocol admin request to a queue. See holdfast-protocol(7). */
 export const sendAdminRequest = (queue, request) => runCommand("admin/request", { queue, request });
@@ -163,7 +173,7 @@ export async function* watch(signal) {
     unfinished = lines.pop();
     for (const line of lines) {
       if (line.startsWith("event:")) name = line.slice("event:".length).trim();
-      if (line.startsWith("data:")) yield { name, data: JSON.parse(line.slice("data:".length)) };
+      if (line.startsWith("data:")) yield { name, data: await parseReply(line.slice("data:".length)) };
     }
   }
 }

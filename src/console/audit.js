@@ -1,8 +1,9 @@
 // The audit log screen, which lists changes newest first. holdfast-audit(7) describes the events.
-import { runCommand } from "./api.js";
+import { mayAdministerCluster, runCommand, self } from "./api.js";
 import { h } from "./dom.js";
-import { count, splitName, zonedDate } from "./format.js";
-import { buttonRow, button, filterField, head, table } from "./parts.js";
+import { count, exactSize, splitName, zonedDate } from "./format.js";
+import { withOriginalNames } from "./names.js";
+import { buttonRow, button, filterField, head, noneVisible, table } from "./parts.js";
 import { TASK_KINDS } from "./tasks.js";
 import { refresh } from "./screen.js";
 
@@ -121,15 +122,25 @@ export function describeAction(event) {
 }
 
 const source = ({ by, via, address }) => via && `${by} via ${via}${address ? ` from ${address}` : ""}`;
-const searchable = (text) => text.toLowerCase().replace(/\s+/g, " ").trim();
+const searchable = (text) => withOriginalNames(text).toLowerCase().replace(/\s+/g, " ").trim();
 
 function shownValue(name, value, absent) {
   if (name.endsWith("_ms")) return value ? zonedDate(value) : "never";
+  if (name.includes("bytes") && typeof value === "number") return exactSize(value);
   return value === "" ? "none" : (value ?? absent);
 }
 
-function describeDetails({ action, details, dropped_before: dropped }) {
-  const { previous = {} } = details;
+/** A rotation also ends the grace period of an earlier one. Without a grace period, the event has no old_until_ms. */
+function describeGrace(action, until, earlierUntil) {
+  const [secret, isRotation] = [action.startsWith("key.") ? "secret" : "password", action.endsWith(".rotate")];
+  return [
+    (isRotation || earlierUntil) && `the old ${secret} ${until ? `ends on ${zonedDate(until)}` : "ended at once"}`,
+    isRotation && earlierUntil && "the secret before it ended too",
+  ].filter(Boolean);
+}
+
+function describeDetails({ action, details: { old_until_ms: until, ...details }, dropped_before: dropped }) {
+  const { old_until_ms: earlierUntil, ...previous } = details.previous ?? {};
   const omitted = action === "connection.close" ? ["address", "node"] : OMITTED_DETAILS;
   const absent = action.startsWith("key.") ? "auto" : "none";
   const label = (name) => (name.endsWith("_ms") ? name.replace(/_ms$/, "").replaceAll("_", " ") : name);
@@ -140,7 +151,7 @@ function describeDetails({ action, details, dropped_before: dropped }) {
   const others = Object.entries(action === "key.set" && details.previous ? {} : details)
     .filter(([name, value]) => value !== "" && !omitted.includes(name) && !Object.hasOwn(previous, name))
     .map(([name, value]) => `${label(name)} ${shownValue(name, value)}`);
-  const parts = [...changes, ...others];
+  const parts = [...changes, ...others, ...describeGrace(action, until, earlierUntil)];
   if (dropped) parts.push(`${count(dropped, "earlier event")} of this type discarded`);
   return parts.join(" · ");
 }
@@ -166,6 +177,7 @@ async function readRange(after, upTo) {
 export function auditScreen() {
   let events = []; // the visible events with numbers in the range (oldest, newest]
   let oldest, newest;
+  let rules; // those of the access key when it read the events
   let wanted = PAGE_SIZE;
   let match = "";
 
@@ -174,6 +186,7 @@ export function auditScreen() {
   // The server reads the log only forwards, so this function steps back through it in ranges. The range doubles each
   // time, because most event numbers may belong to events that were discarded or that this key cannot view.
   async function load() {
+    if (rules !== self?.allow) [rules, events, oldest, newest] = [self?.allow, []];
     const { last } = await readPage(Number.MAX_SAFE_INTEGER);
     oldest ??= last;
     events = (await readRange(newest ?? last, last)).concat(events);
@@ -217,7 +230,7 @@ export function auditScreen() {
         ],
         rows: rows.slice(0, wanted),
         key: (event) => event.number,
-        empty: match ? "No events match." : "There are no events that this key can view.",
+        empty: match ? "No events match." : noneVisible("events", mayAdministerCluster()),
       }),
       rows.length > wanted && buttonRow(button("Show older events", showOlder)),
     );

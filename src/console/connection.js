@@ -10,6 +10,7 @@ import { SECOND, setClusterTime } from "./format.js";
 
 const IDLE_TIMEOUT = 6 * SECOND;
 const MAX_BACKOFF = 5 * SECOND;
+const PERMISSIONS_INTERVAL = 3 * SECOND;
 
 /**
  * The connection's current state. rejection is the node's error message if the node responded with an error instead of
@@ -48,7 +49,13 @@ function resetIdleTimer(stream) {
 async function follow(stream) {
   resetIdleTimer(stream);
   await loadPermissions(stream.signal);
+  let loadedAt = performance.now();
   for await (const { name, data } of watch(stream.signal)) {
+    // An administrator can change the key's rules or expiry. If the key is no longer valid, the stream ends.
+    if (performance.now() - loadedAt > PERMISSIONS_INTERVAL) {
+      loadedAt = performance.now();
+      loadPermissions(stream.signal).catch(() => {});
+    }
     resetIdleTimer(stream);
     failures = 0;
     connection.rejection = null;

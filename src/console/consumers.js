@@ -11,10 +11,11 @@ const genericName = ({ session, protocol }) => (session ? `Consumer ${session}` 
 
 export function confirmEndSession(queue, consumer) {
   const { session, in_flight, client_name } = consumer;
+  const staysConnected = ["amqp", "amqp091"].includes(consumer.protocol) && consumer.state !== "saved";
   const title = `End consumer ${session}${client_name ? ` of ${client_name}` : ""}?`;
   async function end(confirmation) {
     await runCommand("consumer/end", { queue, id: session, ...confirmation });
-    return `Consumer ${session} has ended.`;
+    return `Consumer ${session} has ended.${staysConnected ? " Restart its worker if it does not consume again." : ""}`;
   }
   const forced = {
     title,
@@ -24,7 +25,14 @@ export function confirmEndSession(queue, consumer) {
   };
   confirmAction({
     title,
-    text: "The connection is closed, and its in-flight messages are delivered to other consumers.",
+    text: [
+      staysConnected
+        ? "The consumer is cancelled, but its connection stays open. Many workers then stay idle until you restart them."
+        : consumer.state === "saved"
+          ? "The consumer can no longer resume its session."
+          : "The consumer is disconnected.",
+      " Its in-flight messages return to the queue.",
+    ],
     verb: `End it and requeue ${number(in_flight)}`,
     work: () =>
       end().catch((error) => {

@@ -3,7 +3,7 @@ import { runCommand } from "./api.js";
 import { connectionCode, loadAddresses } from "./connect.js";
 import { h } from "./dom.js";
 import { count, route, splitHost } from "./format.js";
-import { chosenHost, hasHosts } from "./hosts.js";
+import { hostField } from "./hosts.js";
 import { buttonRow, confirmAction, button, closeButton, copyButton, detailList, field, form } from "./parts.js";
 import { countAndAsk } from "./question.js";
 import { action, closeDialogAndVisit, openDialog } from "./screen.js";
@@ -41,8 +41,6 @@ function openCreateDialog(kind, given = {}, moreFields = () => []) {
       form("Create", create, field("Name", name, "Letters, digits, hyphens, underscores and dots."), moreFields()),
   });
 }
-
-const hostField = () => hasHosts() && field("Virtual host", { name: "vhost", placeholder: "/", value: chosenHost() });
 
 export const openNewQueueDialog = () => openCreateDialog("queue", {}, hostField);
 export const openNewTopicDialog = () => openCreateDialog("topic", {}, hostField);

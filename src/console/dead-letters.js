@@ -23,7 +23,7 @@ import { countAndAsk } from "./question.js";
 import { isRedriving } from "./tasks.js";
 import { action, dismissDialog, openDialog, showToast } from "./screen.js";
 import { confirmTransfer, matchFilter } from "./transfer.js";
-import { trashOutlook, undoOf } from "./undo.js";
+import { purgeOutcome, purgedCount, trashOutlook } from "./undo.js";
 
 const RECOUNT_PAUSE_FACTOR = 10; // the pause between two runs of "dlq groups", as a multiple of its duration
 const MAX_REDRIVE_COUNT = 1000; // the limit of "dlq redrive --count" with a dead-letter queue
@@ -157,7 +157,7 @@ export function redriveHandler(name, group, reasons) {
 
 function deleteHandler(queue, group) {
   function ask(dryRun, answer) {
-    const total = dryRun.purged;
+    const total = purgedCount(dryRun);
     if (total === 0) return showToast("There are no dead letters left.");
     confirmAction({
       title: `Delete ${count(total, "dead letter")} of ${queue}?`,
@@ -167,10 +167,7 @@ function deleteHandler(queue, group) {
         group ? `Reason: ${reasonText(group)}` : "Dead letters with any reason are deleted.",
       ],
       verb: `Delete ${number(total)}`,
-      async work() {
-        const reply = await answer();
-        return { text: `Deleted ${number(reply.purged)}.`, undo: undoOf(queue, reply) };
-      },
+      work: async () => purgeOutcome(queue, await answer()),
     });
   }
   return action(() => countAndAsk("dlq/purge", { queue, filter: group?.filter }, ask));

@@ -1,7 +1,9 @@
 // Creates elements and updates the page by applying only the differences. Strings become text nodes or attribute values
 // and are never parsed as HTML.
+import { withOriginalNames } from "./names.js";
 
 const SVG_TAGS = new Set(["svg", "path", "line", "rect"]);
+const LITERAL_TAGS = new Set(["code", "pre"]);
 const handlers = new WeakMap();
 
 export const byId = (id) => document.getElementById(id);
@@ -13,7 +15,8 @@ const escapeOverrides = (text) => text.replaceAll("\u202d", "<U+202D>").replaceA
 function append(element, children) {
   for (const child of children.flat(Infinity)) {
     if (child == null || child === false) element.append("");
-    else element.append(typeof child === "string" ? escapeOverrides(child) : child);
+    else if (typeof child !== "string") element.append(child);
+    else element.append(escapeOverrides(LITERAL_TAGS.has(element.localName) ? child : withOriginalNames(child)));
   }
 }
 
@@ -30,6 +33,7 @@ export function h(selector, ...children) {
   const own = {};
   for (const [name, value] of Object.entries(attributes)) {
     if (typeof value === "function") own[name] = value;
+    else if (name === "aria-label" && value) element.setAttribute(name, withOriginalNames(value));
     else if (value != null && value !== false) element.setAttribute(name, value === true ? "" : value);
   }
   element.classList.add(...classes);

@@ -23,6 +23,7 @@ console_files = \
 	src/console/main.js \
 	src/console/message.js \
 	src/console/messages.js \
+	src/console/names.js \
 	src/console/nodes.js \
 	src/console/outcomes.js \
 	src/console/overview.js \
@@ -38,6 +39,7 @@ console_files = \
 	src/console/replay.js \
 	src/console/tags.js \
 	src/console/tasks.js \
+	src/console/routing.js \
 	src/console/schedules.js \
 	src/console/screen.js \
 	src/console/search.js \

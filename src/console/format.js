@@ -6,6 +6,7 @@ export const HOUR = 60 * MINUTE;
 export const DAY = 24 * HOUR;
 export const MESSAGE_ID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 
+const SIZE_UNITS = ["KiB", "MiB", "GiB", "TiB"];
 const NUMBER = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const CLOCK = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 const DATE = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "short" });
@@ -33,6 +34,12 @@ export const ago = (time) => (now() - time < 5 * SECOND ? "just now" : `${durati
 export const capitalize = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 export const sentence = (text) => capitalize(text) + (text.endsWith(".") ? "" : ".");
 
+/** Converts the UTC times in a text of the server, except in quotes, to the local time that the forms take. */
+export const withLocalTimes = (text) =>
+  text.replace(/(?<!\w)'[^']*'|\b\d{4}-\d\d-\d\dT[\d:.]+Z/g, (time) =>
+    time.startsWith("'") || Number.isNaN(Date.parse(time)) ? time : exactDate(Date.parse(time)),
+  );
+
 export function duration(time) {
   if (time < SECOND) return "< 1 s";
   if (time < 100 * SECOND) return `${number(time / SECOND)} s`;
@@ -50,7 +57,13 @@ export function fineDuration(time) {
 export function size(bytes) {
   if (bytes < 1024) return count(bytes, "byte");
   const power = Math.min(4, Math.floor(Math.log2(bytes) / 10));
-  return `${rate(bytes / 1024 ** power)} ${["KiB", "MiB", "GiB", "TiB"][power - 1]}`;
+  return `${rate(bytes / 1024 ** power)} ${SIZE_UNITS[power - 1]}`;
+}
+
+/** Works like size(), but does not round. */
+export function exactSize(bytes) {
+  const power = [4, 3, 2, 1].find((exponent) => bytes > 0 && bytes % 1024 ** exponent === 0);
+  return power ? `${number(bytes / 1024 ** power)} ${SIZE_UNITS[power - 1]}` : count(bytes, "byte");
 }
 
 /** Returns the name that selects a topic where a queue is also possible. */

@@ -2,6 +2,7 @@
 import { connection } from "./connection.js";
 import { h } from "./dom.js";
 import { splitHost } from "./format.js";
+import { field } from "./parts.js";
 import { refresh } from "./screen.js";
 
 let chosen = "";
@@ -17,6 +18,10 @@ export const hasHosts = () => chosen !== "" || connection.overview?.vhosts?.leng
  * The name belongs to the same virtual host, unless it has the form HOST~NAME.
  */
 export const hostOfTyped = (typed, own) => (/^[\w./-]+~/.test(typed) ? undefined : splitHost(own)[0]);
+
+/** Returns the field `vhost` of a form that creates something, unless the console does not mention hosts. */
+export const hostField = () =>
+  hasHosts() && field("Virtual host", { name: "vhost", placeholder: "/", value: chosenHost() });
 
 /** Returns the menu of hosts. `onchange` runs after a new choice. */
 export function hostFilter(onchange = refresh) {

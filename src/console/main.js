@@ -6,7 +6,7 @@ import { connect, connection, disconnect, isLive } from "./connection.js";
 import { restoreKey } from "./credentials.js";
 import { byId, fill, h } from "./dom.js";
 import { findScreen } from "./find.js";
-import { clock, route } from "./format.js";
+import { SECOND, clock, now, route } from "./format.js";
 import { startKeyboard } from "./keyboard.js";
 import { messageScreen } from "./message.js";
 import { failedNodes, nodesScreen } from "./nodes.js";
@@ -103,12 +103,18 @@ function start() {
   if (isSignedIn() && !document.hidden) connect();
 }
 
+/** The node does not say why it rejects a key. The console's estimate of cluster time can be a little behind. */
+const refusalReason = () =>
+  self?.expires_ms <= now() + 2 * SECOND
+    ? "The key has expired."
+    : "The key has expired or was revoked, or its secret was rotated.";
+
 connection.onchange = (before) => {
   if (connection.state === "refused" && self?.person) {
     endProxySession(connection.rejection);
     return navigate();
   }
-  if (connection.state === "refused") return signOut("The key was revoked or its secret was rotated.");
+  if (connection.state === "refused") return signOut(refusalReason());
   if (!isLive() && before === "live") showToast("");
   if (isLive() && before === "lost") extendToast("Reconnected.");
   if (isLive() && before === "no-leader") extendToast(`Node ${connection.overview.leader} is now the leader.`);

@@ -113,7 +113,7 @@ export function describeState(message) {
     case "in_flight":
       return message.session
         ? `The message is in flight to consumer ${message.session}.`
-        : `The message is in flight until ${clock(message.lease_until_ms)}.`;
+        : `An SQS or SMQ consumer holds the message until its visibility timeout ends, on ${exactDate(message.lease_until_ms)}.`;
     case "retrying":
       return [
         mark("warn"),
@@ -192,7 +192,7 @@ function attributes(message) {
   ];
 }
 
-function buttons({ id, queue, state, reason, origin, waits_for }) {
+function buttons({ id, queue, state, reason, origin, waits_for, lease_until_ms }) {
   const redrive = action(async () => {
     const { failure } = await runWithExpiryCheck("dlq/redrive", { queue, id });
     showToast(failure ?? `The message is back in ${origin ?? "the queue"}.`);
@@ -216,6 +216,15 @@ function buttons({ id, queue, state, reason, origin, waits_for }) {
       return "Deleted 1.";
     },
   };
+  const release = {
+    title: "Release this message?",
+    text: "It returns to the queue without using an attempt. Its consumer is not told, and may still be working on it.",
+    verb: "Release 1",
+    async work() {
+      const { promoted } = await runCommand("msg/promote", { queue, id, force: true });
+      return promoted ? "The message is back in the queue." : "The lease had already ended.";
+    },
+  };
   const mayAct = may(queue, "manage") && state !== "gone";
   return [
     mayAct &&
@@ -224,6 +233,7 @@ function buttons({ id, queue, state, reason, origin, waits_for }) {
     mayAct &&
       (waits_for || state in PROMOTE_VERBS) &&
       mainButton(waits_for ? "Start anyway" : PROMOTE_VERBS[state], promote),
+    mayAct && lease_until_ms && button("Release", () => confirmAction(release)),
     mayAct && button("Delete 1", () => confirmAction(confirmation)),
   ];
 }

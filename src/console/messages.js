@@ -3,18 +3,18 @@ import { may } from "./api.js";
 import { deadText, forwardedGroup, matchButtons, reasonText } from "./dead-letters.js";
 import { byId, h } from "./dom.js";
 import { STATE_LABELS, mayRead, placesOf, preview, requestLimit, searchPlaces } from "./find.js";
-import { DAY, ago, clock, count, date, now, number } from "./format.js";
+import { DAY, ago, clock, count, date, duration, now, number } from "./format.js";
 import { amount, buttonRow, button, confirmAction, filterField, head, table } from "./parts.js";
 import { countAndAsk } from "./question.js";
 import { action, refresh, showToast } from "./screen.js";
 import { openFindJobDialog } from "./search.js";
 import { matchFilter, openMoveDialog } from "./transfer.js";
-import { trashOutlook } from "./undo.js";
+import { purgeOutcome, purgedCount, trashOutlook } from "./undo.js";
 
 const PAGE_SIZE = 12;
 
-function consumerName({ session }, { sessions }) {
-  if (!session) return "SQS or SMQ";
+function consumerName({ session, lease_until_ms: until }, { sessions }) {
+  if (!session) return ["SQS or SMQ", until && h("small", `Hidden for another ${duration(until - now())}`)];
   return sessions.find((consumer) => consumer.session === session)?.client_name ?? `Consumer ${session}`;
 }
 
@@ -70,7 +70,7 @@ function promoteAllButton(queue, state) {
 /** Returns the button that deletes the waiting, retrying and delayed messages which contain a text. */
 function deleteMatchesButton(queue, match) {
   function ask(dryRun, answer) {
-    const total = dryRun.purged;
+    const total = purgedCount(dryRun);
     if (total === 0) return showToast("No waiting, retrying or delayed message contains this text.");
     confirmAction({
       title: `Delete ${count(total, "message")} from ${queue}?`,
@@ -79,7 +79,7 @@ function deleteMatchesButton(queue, match) {
         trashOutlook(dryRun),
       ],
       verb: `Delete ${number(total)}`,
-      work: async () => `Deleted ${number((await answer()).purged)}.`,
+      work: async () => purgeOutcome(queue, await answer()),
     });
   }
   const open = action(() => countAndAsk("msg/purge", { queue, filter: matchFilter(match) }, ask));

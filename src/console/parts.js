@@ -1,8 +1,9 @@
 // The components that screens and dialogs share.
-import { ApiError } from "./api.js";
+import { ApiError, maySee } from "./api.js";
 import { isLive } from "./connection.js";
 import { h } from "./dom.js";
 import { number, route, splitHost, targetParts } from "./format.js";
+import { withOriginalNames } from "./names.js";
 import { action, closeDialog, dismissDialog, openDialog, showToast } from "./screen.js";
 
 const WORD_MAX = 16;
@@ -41,8 +42,15 @@ export const breakable = (name) =>
     .map((word, index) => [index > 0 && h("wbr"), word.length > WORD_MAX ? word : h("span.word", word)]);
 
 /** Returns the name that the clients of a virtual host use, isolated from the direction of the text around it. */
-export const shownName = (name, original) =>
-  original?.trim() ? h("bdi", breakable(original)) : breakable(name.replace(/[^/]*~/, ""));
+export function shownName(name, original) {
+  const stored = name.replace(/[^/]*~/, "");
+  const shown = original?.trim() ? original : withOriginalNames(stored);
+  return shown === stored && !original ? breakable(stored) : h("bdi", breakable(shown));
+}
+
+/** Returns the text of an empty list. It mentions the access key only if that may not see everything. */
+export const noneVisible = (things, seesAll = maySee("*")) =>
+  `There are no ${things}${seesAll ? "" : " that this key can view"}.`;
 
 /** Returns a line with the virtual host of a stored name, unless that is the default host. */
 export function hostNote(name) {

@@ -78,6 +78,9 @@ function groupByKind(problems) {
   return [...groups.values()];
 }
 
+/** Returns the number of problems of a group's kind, including those that the overview does not list. */
+const groupSize = (group, { queues_by_problem: counts }) => Math.max(group.length, counts?.[group[0].kind] ?? 0);
+
 function subject(problem) {
   if (problem.bin) return h("a", { href: route("trash", problem.queue) }, problem.queue);
   return problem.queue ? queueLink(problem.queue) : h("b", subjectOf(problem));
@@ -122,7 +125,13 @@ function groupDetails(group, overview) {
       ),
       redriveButton(problem, overview),
     );
-  return h("ul.members", group.map(item));
+  const unlisted = groupSize(group, overview) - group.length;
+  const rest = h("a", { href: route("queues", "all") }, "All queues by name");
+  return h(
+    "ul.members",
+    group.map(item),
+    unlisted > 0 && h("li", h("p.soft", `And ${count(unlisted, "more queue")}. `, rest)),
+  );
 }
 
 /** Returns the count to show after an affected queue's name, such as "(12 dead)", or null if there is none. */
@@ -133,11 +142,12 @@ function figure({ kind, queue }, { queues }) {
 }
 
 function groupSummary(group, overview) {
-  if (group.length === 1) return [subject(group[0]), ": ", group[0].text];
+  const [all, named] = [groupSize(group, overview), Math.min(group.length, MAX_NAMES)];
+  if (all === 1) return [subject(group[0]), ": ", group[0].text];
   return [
-    `${count(group.length, group[0].queue ? "queue" : "node")}: `,
+    `${count(all, group[0].queue ? "queue" : "node")}: `,
     group.slice(0, MAX_NAMES).map((problem, index) => [index > 0 && ", ", subject(problem), figure(problem, overview)]),
-    group.length > MAX_NAMES && ` and ${group.length - MAX_NAMES} more`,
+    all > named && ` and ${number(all - named)} more`,
   ];
 }
 
@@ -169,10 +179,10 @@ export function problemList() {
   }
 
   return (overview) => {
-    const { problems, problem_count: all } = overview;
+    const problems = [...overview.problems, ...(overview.further_problems ?? [])];
     const outages = groupByKind(problems.filter(isOutage));
     const groups = groupByKind(problems.filter((problem) => !isOutage(problem)));
-    const hidden = groups.slice(MAX_GROUPS).flat();
+    const hidden = groups.slice(MAX_GROUPS).reduce((sum, group) => sum + groupSize(group, overview), 0);
     return [
       outages.length > 0 && h("ul.outages", outages.map(outage)),
       groups.length > 0 &&
@@ -181,12 +191,11 @@ export function problemList() {
           { "data-steady": true },
           groups.slice(0, showsAll ? undefined : MAX_GROUPS).map((group) => groupItem(group, overview)),
         ),
-      hidden.length > 0 &&
-        localButton(showsAll ? "Show fewer" : `Show ${count(hidden.length, "more problem")}`, toggleAll, {
+      hidden > 0 &&
+        localButton(showsAll ? "Show fewer" : `Show ${count(hidden, "more problem")}`, toggleAll, {
           class: "link accent more",
           "aria-expanded": String(showsAll),
         }),
-      all > problems.length && h("p.empty", `Only the ${problems.length} most severe problems are shown.`),
     ];
   };
 }

@@ -26,7 +26,7 @@ import { tagList } from "./tags.js";
 import { openTestMessageDialog } from "./test-message.js";
 import { openMoveDialog } from "./transfer.js";
 import { countTrash, trashLink } from "./trash.js";
-import { trashOutlook, undoOf } from "./undo.js";
+import { purgeOutcome, purgedCount, trashOutlook } from "./undo.js";
 
 function busiestKeys(keys) {
   if (!keys?.top.some(({ key }) => key)) return null;
@@ -66,7 +66,7 @@ function pauseButton({ queue: name, paused, held_until_ms }, suffix = "") {
 
 function purgeHandler({ queue }) {
   function ask(dryRun, answer) {
-    const total = dryRun.purged + (dryRun.skipped ?? 0);
+    const total = purgedCount(dryRun);
     if (total === 0) return showToast("There are no waiting, retrying or delayed messages to delete.");
     confirmAction({
       title: `Delete ${count(total, "message")} from ${queue}?`,
@@ -75,12 +75,7 @@ function purgeHandler({ queue }) {
         trashOutlook(dryRun),
       ],
       verb: `Delete ${number(total)}`,
-      async work() {
-        const reply = await answer();
-        const { purged, skipped = 0, remaining_archived: lag } = reply;
-        const text = `Deleted ${number(purged + skipped)}.${lag ? ` A lag of ${number(lag)} remains.` : ""}`;
-        return { text, undo: undoOf(queue, reply) };
-      },
+      work: async () => purgeOutcome(queue, await answer()),
     });
   }
   return action(() => countAndAsk("msg/purge", { queue }, ask));

@@ -17,6 +17,7 @@ import {
   localButton,
   mainButton,
   mark,
+  noneVisible,
   queueLink,
   section,
   shownName,
@@ -143,7 +144,7 @@ export function queueTable({ isBrief = false } = {}) {
 }
 
 export function noQueues() {
-  if (!maySomewhere("admin")) return h("p.lead", "There are no queues that this key can view.");
+  if (!maySomewhere("admin")) return h("p.lead", noneVisible("queues"));
   return section(
     "No queues yet",
     null,
@@ -175,7 +176,7 @@ function allQueuesScreen() {
       ],
       rows: page.rows,
       key: (row) => row.queue,
-      empty: list.empty("There are no queues that this key can view."),
+      empty: list.empty(noneVisible("queues")),
     }),
     list.buttons(page),
   ];

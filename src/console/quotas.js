@@ -2,7 +2,7 @@
 import { runCommand } from "./api.js";
 import { h } from "./dom.js";
 import { NOT_EDITED, editFinder } from "./edits.js";
-import { capitalize, count, number, size } from "./format.js";
+import { capitalize, count, exactSize, number, size } from "./format.js";
 import { field, form } from "./parts.js";
 import { plainQuantity } from "./quantity.js";
 import { closeDialog, openDialog, showToast } from "./screen.js";
@@ -19,13 +19,15 @@ export const usageCell = ({ queues, stored_bytes: stored, limits = "", exceeded 
 
 const mapValues = (object, convert) =>
   Object.fromEntries(Object.entries(object).map(([name, value]) => [name, convert(value, name)]));
-const quotaText = ({ limit, explicit }) => (explicit ? String(limit) : "");
+const limitText = (limit, name) =>
+  name.includes("bytes") && typeof limit === "number" ? exactSize(limit) : `${limit}`;
+const quotaText = ({ limit, explicit }, name) => (explicit ? limitText(limit, name) : "");
 
 function quotaField([name, { limit, explicit, usage, rejected, help }]) {
   const used = usage === undefined ? "unknown" : name.includes("bytes") ? size(usage) : number(usage);
   return field(
     name,
-    { name, value: quotaText({ limit, explicit }), placeholder: String(explicit ? "auto" : limit) },
+    { name, value: quotaText({ limit, explicit }, name), placeholder: explicit ? "auto" : limitText(limit, name) },
     `${capitalize(help)}. Usage: ${used}.${rejected > 0 ? ` Rejected ${count(rejected, "time")}.` : ""}`,
   );
 }

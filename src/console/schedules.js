@@ -1,10 +1,11 @@
 // The lists of schedules, the screen for one schedule, and the dialog that creates or edits one. A schedule belongs to
 // its target, which is the name of a queue or the result of topicName().
-import { runCommand, may, mayAdministerCluster, maySomewhere, self } from "./api.js";
+import { runCommand, may, mayAdministerCluster, maySee, maySomewhere, self } from "./api.js";
 import { attributesField, formatAttributes, parseAttributes } from "./attributes.js";
 import { h } from "./dom.js";
 import { NOT_EDITED, editFinder } from "./edits.js";
 import { SECOND, ago, duration, exactDate, now, number, route, splitName, targetParts, topicName } from "./format.js";
+import { hostField } from "./hosts.js";
 import { fetchRows, pager } from "./pager.js";
 import {
   amount,
@@ -17,6 +18,7 @@ import {
   head,
   mainButton,
   mark,
+  noneVisible,
   queueLink,
   section,
   selectField,
@@ -135,6 +137,7 @@ function openScheduleDialog(schedule) {
           !queue &&
             field("Queue or topic", { name: "queue", required: true }, "Write a topic or exchange as topics/NAME."),
         ),
+        !queue && hostField(),
         selectField("Repeat", { onchange }, [BY_CRON, BY_INTERVAL], repeat),
         timingFields(repeat, old),
         (!name || "body" in schedule) && [
@@ -164,12 +167,13 @@ function scheduleTable(rows, { showsTarget, empty }) {
   const name = (row) =>
     h(
       "div.marked",
-      mark(row.failure && "critical"),
+      mark(row.failure ? "critical" : row.warning && "warn"),
       h(
         "div",
         h("a.row", { href: scheduleRoute(row) }, row.name),
         showsTarget && h("small.narrow", row.queue),
         row.failure && h("small.critical", row.failure),
+        row.warning && h("small.warn", row.warning),
       ),
     );
   const next = ({ state, next_ms }) =>
@@ -194,7 +198,11 @@ export function scheduleSection(target) {
   let page;
   return {
     async load() {
-      page = await fetchRows("schedule/list", "schedules", { queue: target, count: MAX_IN_SECTION });
+      // The owner of a topic can see a subscription, but not its schedules.
+      page =
+        maySee(target) || may(target, "publish")
+          ? await fetchRows("schedule/list", "schedules", { queue: target, count: MAX_IN_SECTION })
+          : { rows: [] };
     },
     view: () =>
       page.rows.length > 0 &&
@@ -218,7 +226,7 @@ export function schedulesScreen(kind, name) {
       h("p.intro", "A schedule publishes a message to a queue or topic at fixed times or at an interval."),
       scheduleTable(page.rows, {
         showsTarget: !target,
-        empty: list.empty("There are no schedules that this key can view."),
+        empty: list.empty(noneVisible("schedules")),
       }),
       list.buttons(page),
     );
@@ -236,7 +244,10 @@ function buttons(schedule) {
     const { failure } = await send("resume");
     showToast(failure ? `${name} still cannot publish. ${failure}` : `Resumed ${name}.`);
   });
-  const run = async () => `Published as ${(await send("run")).last_id}.`;
+  async function run() {
+    const { last_id: id, warning } = await send("run");
+    return warning ? "No queue has received the message." : `Published as ${id}.`;
+  }
   async function pause() {
     await send("pause");
     return `${name} is paused.`;
@@ -306,6 +317,7 @@ export function scheduleScreen(kind, targetName, name) {
     head(h("p.soft", queueLink(queue), " / schedule")),
     head(h("h1", name), buttons(schedule)),
     h("p.lead", describeState(schedule)),
+    schedule.warning && h("p.lead", mark("warn"), ` ${schedule.warning}`),
     h(
       "div.split.turned",
       section("Next occurrences", null, occurrences(schedule)),

@@ -15,6 +15,7 @@ import { ApiError } from "./api.js";
 import { connection, isLive, isNodeResponding } from "./connection.js";
 import { byId, fill, h } from "./dom.js";
 import { SECOND, clock, now } from "./format.js";
+import { withOriginalNames } from "./names.js";
 
 const TOAST_DURATION = 8 * SECOND;
 const UNDO_DURATION = 60 * SECOND;
@@ -96,7 +97,9 @@ export function draw() {
   const start = performance.now();
   const problems = isLive() && connection.overview.problem_count;
   // The cluster comes first, because a narrow tab shows only the start of its title.
-  const title = [connection.overview?.cluster_name, screen.title, "Holdfast"].filter(Boolean).join(" · ");
+  const title = [connection.overview?.cluster_name, withOriginalNames(screen.title), "Holdfast"]
+    .filter(Boolean)
+    .join(" · ");
   document.title = problems ? `(${problems}) ${title}` : title;
   fill("main", h("div", { "data-key": screensShown }, screenContent()));
   if (dialog) drawDialog();
@@ -198,7 +201,8 @@ for (const type of ["mousedown", "click", "keydown"]) addEventListener(type, ign
 
 function drawToast() {
   // The offer's text stays next to its button, so that the button does not seem to undo a later action.
-  const shown = [toastText, toastAnnouncement, offer?.text].filter(Boolean).join(" ");
+  const offered = offer && (toastText ? `Earlier: ${offer.text}` : offer.text);
+  const shown = [toastText, toastAnnouncement, offered].filter(Boolean).join(" ");
   fill("toast", shown, offer ? h("button", { type: "button", onclick: acceptOffer }, "Undo") : []);
 }
 

@@ -118,6 +118,7 @@ function amqp(target, url) {
   const { vhost, localName, publishes, consumes } = target;
   const address = `${handle(target)}s/${localName}`;
   const inHost = vhost === "/" ? "" : `, virtual_host="vhost:${vhost}", sni="${new URL(url).hostname}"`;
+  const isAddress = /^(\[.*|[\d.]+)$/.test(new URL(url).hostname);
   return lines(
     "import os",
     "from proton import Message, SSLDomain",
@@ -125,7 +126,8 @@ function amqp(target, url) {
     "",
     "tls = SSLDomain(SSLDomain.MODE_CLIENT)",
     'tls.set_trusted_ca_db(os.environ["HOLDFAST_CA"])',
-    "tls.set_peer_authentication(SSLDomain.VERIFY_PEER_NAME)",
+    isAddress && "# Proton cannot check an IP address in a certificate, so HOLDFAST_CA must be the cluster's own CA.",
+    `tls.set_peer_authentication(SSLDomain.${isAddress ? "VERIFY_PEER" : "VERIFY_PEER_NAME"})`,
     'user, password = os.environ["HOLDFAST_ACCESS_KEY"].split(":", 1)',
     `url = "${url}"`,
     `connection = BlockingConnection(url, ssl_domain=tls, user=user, password=password${inHost})`,

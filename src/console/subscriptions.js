@@ -3,9 +3,12 @@ import { ApiError, runCommand, may, maySee } from "./api.js";
 import { h } from "./dom.js";
 import { capitalize, count, number, route, topicName } from "./format.js";
 import { hostOfTyped } from "./hosts.js";
+import { rememberName } from "./names.js";
 import {
   amount,
   button,
+  buttonRow,
+  closeButton,
   confirmAction,
   field,
   fieldLabel,
@@ -17,7 +20,8 @@ import {
   table,
 } from "./parts.js";
 import { openReplayDialog } from "./replay.js";
-import { action, closeDialog, openDialog, showToast } from "./screen.js";
+import { describeBinding, fetchBindings, openRoutingKeysDialog } from "./routing.js";
+import { action, closeDialog, openDialog, showToast, watchFront } from "./screen.js";
 
 const FORM_TEXTS = { raw: "Raw SNS delivery", sns: "Delivered in the SNS envelope" };
 
@@ -31,9 +35,38 @@ function filterText({ kinds, prefix, policy, policy_scope, selector, binding_key
   return capitalize(conditions.filter(Boolean).join("; ") || "all messages");
 }
 
+async function showFilter({ subscription: name, topic }) {
+  const complete = await runCommand("subscription/show", { name, topic });
+  openDialog({
+    title: `Filter of ${name}`,
+    view: () => [h("p", filterText(complete)), buttonRow(closeButton("Close", { autofocus: true }))],
+  });
+}
+
+/** Returns the button that shows what a list has no space for. It also leads to the removal of one routing key. */
+function detailsButton(row) {
+  const [text, open] = row.binding_keys
+    ? [row.binding_keys.endsWith("...") ? "Show all" : "Edit", openRoutingKeysDialog]
+    : row.policy_truncated || row.selector_truncated
+      ? ["Show all", showFilter]
+      : [];
+  const label = `${text}: ${row.binding_keys ? "routing keys" : "filter"} from ${row.topic} to ${row.subscription}`;
+  return (
+    text &&
+    !row.queue_missing && [
+      " ",
+      button(
+        text,
+        action(() => open(row)),
+        { class: "link accent", "aria-label": label },
+      ),
+    ]
+  );
+}
+
 /** Returns the lines that describe a subscription's filter, delivery form and state. */
 export const subscriptionNotes = (row) => [
-  h("small", filterText(row)),
+  h("small", filterText(row), detailsButton(row)),
   FORM_TEXTS[row.form] && h("small", FORM_TEXTS[row.form]),
   row.queue_missing && h("small.warn", "The queue does not exist."),
   row.state !== "live" && h("small.warn", `${capitalize(row.state)}, ${count(row.lag, "message")} behind`),
@@ -102,19 +135,28 @@ function pauseButton({ subscription: name, topic, state }, label) {
   return button("Pause", () => confirmAction(confirmation), { "aria-label": `Pause ${label}` });
 }
 
-function unbindButton({ subscription: name, topic, from_exchange, binding_keys }, label) {
-  const confirmation = {
+function unbindButton(row, label) {
+  const { subscription: name, topic, from_exchange } = row;
+  const confirmation = (bindings) => ({
     title: `Unbind ${name} from ${topic}?`,
     text: from_exchange
-      ? `This deletes the bindings with these routing keys: ${binding_keys}. The destination and its messages remain, but it gets none that are still delayed.`
+      ? [
+          `This deletes ${count(bindings.length, "binding")}. The destination and its messages remain, but it gets none that are still delayed. Routing keys: `,
+          h("code", bindings.map(describeBinding).join(", ")),
+        ]
       : "The queue receives no more messages from the topic, including its lag. The queue and its messages remain.",
     verb: "Unbind",
     async work() {
       await runCommand("subscription/unbind", { name, topic });
       return `Unbound ${name} from ${topic}.`;
     },
-  };
-  return button("Unbind", () => confirmAction(confirmation), { "aria-label": `Unbind ${label}` });
+  });
+  const ask = action(async () => {
+    const isStillWanted = watchFront();
+    const bindings = from_exchange && (await fetchBindings(row));
+    if (isStillWanted()) confirmAction(confirmation(bindings));
+  });
+  return button("Unbind", ask, { "aria-label": `Unbind ${label}` });
 }
 
 /**
@@ -130,9 +172,10 @@ export function subscriptionButtons(row, label, replay) {
   ];
 }
 
-/** Returns the sections of the queue screen that list the queue's exchanges and topics, if it has any. */
-export function topicsOfQueue({ queue, bindings, binding_count: all }) {
+/** Returns the sections that list the exchanges and topics to which a queue or exchange is bound, if there are any. */
+export function topicsOfQueue({ queue, bindings = [], binding_count: all }, exchangesLabel = "Bindings") {
   const link = ({ topic, original_source: original }) => {
+    rememberName(topic, original); // The key may see the binding, but not the exchange.
     const name = shownName(topic, original);
     return [maySee(topicName(topic)) ? h("a", { href: route("topic", topic) }, name) : name, hostNote(topic)];
   };
@@ -160,7 +203,7 @@ export function topicsOfQueue({ queue, bindings, binding_count: all }) {
   const ofExchanges = bindings.filter((row) => row.from_exchange);
   const ofTopics = bindings.filter((row) => !row.from_exchange);
   return [
-    list("Bindings", "Exchange", ofExchanges),
+    list(exchangesLabel, "Exchange", ofExchanges),
     list("Topics", "Topic", ofTopics),
     all > bindings.length && h("p.empty", `And ${number(all - bindings.length)} more.`),
   ];

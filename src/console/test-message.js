@@ -2,7 +2,7 @@
 import { ApiError, sendAdminRequest, may } from "./api.js";
 import { attributesField, parseAttributes } from "./attributes.js";
 import { h } from "./dom.js";
-import { now, route, topicName } from "./format.js";
+import { count, now, route, topicName } from "./format.js";
 import { followMessage, messageHistory, describeState } from "./message.js";
 import {
   buttonRow,
@@ -15,6 +15,7 @@ import {
   selectField,
   textField,
 } from "./parts.js";
+import { queuesOfRoute } from "./routing.js";
 import { closeDialog, openDialog, showToast } from "./screen.js";
 
 const UNIT_SECS = { seconds: 1, minutes: 60, hours: 3600, days: 86400 };
@@ -53,6 +54,17 @@ function watchMessage(id, queue, result) {
   });
 }
 
+function showRoute(exchange, reply) {
+  openDialog({
+    title: `Sent to ${exchange}`,
+    view: () => [
+      h("p", { role: "status" }, `Accepted as ${reply.id}. It went to ${count(reply.queue_count, "queue")}:`),
+      queuesOfRoute(reply),
+      buttonRow(closeButton("Close", { autofocus: true })),
+    ],
+  });
+}
+
 export function openTestMessageDialog(name, { isTopic = false, isExchange = false } = {}) {
   async function send({ body = "", attributeLines, delay, unit, at, replace, ...labels }, element) {
     if (delay && at) throw new ApiError(400, "Enter either a delay or a delivery time.");
@@ -76,6 +88,7 @@ export function openTestMessageDialog(name, { isTopic = false, isExchange = fals
     const { id, job } = reply;
     const result = job === "replaced" ? "Accepted in place of the pending job" : "Accepted";
     if (!isTopic && may(name, "inspect", "manage")) return watchMessage(id, name, result);
+    if (reply.queues) return showRoute(name, reply);
     closeDialog();
     showToast(`${result} as ${id}.`);
   }

@@ -5,7 +5,7 @@ import { connection } from "./connection.js";
 import { openNewSubscriptionDialog, openNewTopicDialog, deleteButton } from "./create.js";
 import { h } from "./dom.js";
 import { newBindingButton, newExchangeButton } from "./exchanges.js";
-import { count, number, rate, route, size, topicName } from "./format.js";
+import { count, number, rate, route, size, splitHost, splitName, topicName } from "./format.js";
 import { pager } from "./pager.js";
 import {
   amount,
@@ -15,6 +15,7 @@ import {
   localButton,
   mainButton,
   mark,
+  noneVisible,
   queueLink,
   section,
   shownName,
@@ -22,8 +23,9 @@ import {
 } from "./parts.js";
 import { policyBadges, policySection } from "./policies.js";
 import { archiveChart, openReplayDialog } from "./replay.js";
+import { openRouteDialog } from "./routing.js";
 import { newScheduleButton, scheduleSection } from "./schedules.js";
-import { openBindDialog, ownsTopic, subscriptionButtons, subscriptionNotes } from "./subscriptions.js";
+import { openBindDialog, ownsTopic, subscriptionButtons, subscriptionNotes, topicsOfQueue } from "./subscriptions.js";
 import { isRecent, taskList } from "./tasks.js";
 import { tagList } from "./tags.js";
 import { openTestMessageDialog } from "./test-message.js";
@@ -40,8 +42,13 @@ const UNROUTABLE = { title: "Unroutable", kind: "n", cell: (row) => amount(row.u
 
 /** Returns the names of a subscription's queue or exchange. Only a visible one gets a link. */
 function destination({ subscription: name, original_destination: original }, hasCounters) {
-  const isVisible = hasCounters || (name.startsWith(topicName("")) && maySee(name));
-  return [(isVisible ? queueLink : shownName)(name, original), hostNote(name)];
+  const [scope, plain] = splitName(name);
+  const isVisible = hasCounters || (scope === "topics" && maySee(name));
+  return [
+    isVisible ? queueLink(name, original ?? splitHost(name)[1]) : shownName(plain, original),
+    scope === "topics" && [" ", h("span.badge", "Exchange")],
+    hostNote(name),
+  ];
 }
 
 export function topicsScreen() {
@@ -76,7 +83,7 @@ export function topicsScreen() {
         ],
         rows: page.rows,
         key: (row) => row.topic,
-        empty: list.empty("There are no topics or exchanges that this key can view."),
+        empty: list.empty(noneVisible("topics or exchanges")),
       }),
       list.buttons(page),
     );
@@ -165,24 +172,30 @@ export function topicScreen(name) {
       ? `The archive retains messages for ${count(topic.archive_days, "day")}.`
       : "The topic has no archive.";
     const isExchange = Boolean(topic.exchange_type);
+    const isInternal = topic.declaration?.internal;
     const bound = topic.subscription_count;
     const contents = bound > 0 ? `its archive and ${count(bound, "subscription")}` : "its archive";
     return h(
       "div.column",
       head(
         h("div.title", h("h1", shownName(name, topic.original_name)), exchangeBadge(topic), hostNote(name)),
-        localButton("Connect", () => openConnectDialog(name, "topic", topic.original_name)),
-        may(topicName(name), "publish") &&
-          button("Send a test message", () => openTestMessageDialog(name, { isTopic: true, isExchange })),
-        newScheduleButton(topicName(name)),
+        isExchange && button("Try a routing key", () => openRouteDialog(topic)),
+        !isInternal && [
+          localButton("Connect", () => openConnectDialog(name, "topic", topic.original_name)),
+          may(topicName(name), "publish") &&
+            button("Send a test message", () => openTestMessageDialog(name, { isTopic: true, isExchange })),
+          newScheduleButton(topicName(name)),
+        ],
       ),
       h(
         "p.lead",
         topic.in > 0 ? `${rate(topic.in)} messages are published per second. ` : "No messages are being published. ",
         isExchange ? `${count(topic.unroutable, "message was", "messages were")} unroutable.` : archive,
+        isInternal && " The exchange is internal, so clients cannot publish to it.",
       ),
       topic.archive_since_ms && archiveChart(topic),
       subscriptions(topic),
+      topicsOfQueue({ ...topic, queue: name }, "Receives from"),
       schedules.view(),
       tasks.length > 0 && section("Tasks", null, taskList(tasks)),
       policySection(topic),

@@ -5,6 +5,7 @@ import { connection } from "./connection.js";
 import { h } from "./dom.js";
 import { count, number, sentence, splitHost } from "./format.js";
 import { hostOfTyped } from "./hosts.js";
+import { originalName } from "./names.js";
 import { button, buttonRow, closeButton, field, form, mainButton, queueLink } from "./parts.js";
 import { countAndAsk } from "./question.js";
 import { action, closeDialog, dismissDialog, openDialog, showToast } from "./screen.js";
@@ -96,7 +97,7 @@ function confirmMove({ queue, to, moved: total, remaining, warning }, answer) {
     ],
     async start(howMany, confirmation) {
       await answer({ count: howMany, ...confirmation });
-      return `Moving ${count(howMany, "message")} to ${to}.`;
+      return `Moving up to ${count(howMany, "message")} to ${to}.`;
     },
   });
 }
@@ -108,9 +109,8 @@ function confirmMove({ queue, to, moved: total, remaining, warning }, answer) {
 export function destinationField(label, own, { except = "", ...attributes }) {
   const names = connection.overview.queues
     .filter((row) => row.queue !== except && !row.temporary && may(row.queue, "publish"))
-    .map((row) => splitHost(row.queue))
-    .filter(([host]) => host === splitHost(own)[0])
-    .map(([, name]) => name);
+    .filter((row) => splitHost(row.queue)[0] === splitHost(own)[0])
+    .map((row) => originalName(row.queue));
   return [
     field(label, { name: "to", list: "destinations", required: true, autofocus: true, ...attributes }),
     h(

@@ -2,8 +2,9 @@
 import { ApiError, may, maySee, runCommand } from "./api.js";
 import { h } from "./dom.js";
 import { mayRead, preview, searchPlaces } from "./find.js";
-import { count, date, decoded, number, route, sentence, size, splitHost, splitName } from "./format.js";
+import { count, date, decoded, number, route, sentence, size, splitName } from "./format.js";
 import { hostOfTyped } from "./hosts.js";
+import { originalName, withOriginalNames } from "./names.js";
 import { fetchRows } from "./pager.js";
 import {
   amount,
@@ -16,6 +17,7 @@ import {
   head,
   hostNote,
   mark,
+  noneVisible,
   queueLink,
   section,
   shownName,
@@ -26,7 +28,7 @@ import { countAndAsk } from "./question.js";
 import { action, closeDialog, draw, openDialog, refresh, showToast, watchFront } from "./screen.js";
 import { MAX_LISTED, isRecent, taskList } from "./tasks.js";
 import { confirmTransfer, destinationField, runWithExpiryCheck } from "./transfer.js";
-import { leftOutList, showLeftOut } from "./undo.js";
+import { followRestore, leftOutList, showLeftOut } from "./undo.js";
 
 /**
  * @typedef {{ bin: string, source: string, source_exists: boolean, cause: string, dead: boolean, messages: number,
@@ -81,7 +83,7 @@ function confirmRecreation(bin, request, dryRun) {
   async function proceed() {
     const reply = await runWithExpiryCheck("trash/restore", request);
     closeDialog();
-    showToast(reply.total > 0 ? `Restoring ${name} with ${count(reply.total, "message")}.` : `Restored ${name}.`);
+    showToast(followRestore(name, reply));
     showLeftOut(name, reply);
   }
   const { earlier, left_out_count: leftOut } = dryRun;
@@ -124,8 +126,7 @@ async function confirmRestore(bin, request) {
     ],
     /** @type {(howMany: number, confirmation: object) => Promise<string>} */
     async start(howMany, confirmation) {
-      await runCommand("trash/restore", { ...request, count: howMany, ...confirmation });
-      return `Restoring ${count(howMany, "message")} to ${to}.`;
+      return followRestore(to, await runCommand("trash/restore", { ...request, count: howMany, ...confirmation }));
     },
   });
 }
@@ -138,7 +139,7 @@ function openRestoreDialog(bin) {
     await confirmRestore(bin, { bin: bin.bin, to, vhost: hostOfTyped(to, bin.source), filter });
   }
   const isGone = !isOfExchange(bin) && !bin.source_exists;
-  const value = !isOfExchange(bin) && splitHost(bin.source)[1];
+  const value = !isOfExchange(bin) && originalName(bin.source);
   openDialog({
     title: `Restore messages of ${sourceName(bin)}`,
     view: () =>
@@ -235,7 +236,14 @@ export function trashScreen(encoded) {
 
   /** @type {(data: { bins: Bin[], note?: string, restores: object[] }) => Element} */
   function view({ bins, note, restores }) {
-    const rows = bins.filter((bin) => bin.source.toLowerCase().includes(match.trim().toLowerCase()));
+    const rows = bins.filter((bin) =>
+      `${withOriginalNames(bin.source)}\n${bin.source}`.toLowerCase().includes(match.trim().toLowerCase()),
+    );
+    const empty = !maySee("*")
+      ? noneVisible("bins")
+      : source
+        ? "The trash has nothing of this source."
+        : "The trash is empty.";
     const intro =
       "A durable message that leaves its queue unfinished can be restored for seven days. Each row is a bin, which has the messages that one source has lost for one cause.";
     return h(
@@ -253,7 +261,7 @@ export function trashScreen(encoded) {
         columns: BIN_COLUMNS,
         rows: rows.slice(0, wanted),
         key: (/** @type {Bin} */ bin) => bin.bin,
-        empty: bins.length > 0 ? "No source contains this text." : "There are no bins that this key can view.",
+        empty: bins.length > 0 ? "No source contains this text." : empty,
       }),
       rows.length > wanted && buttonRow(button("Show older bins", () => change(match, wanted + PAGE_SIZE))),
     );

@@ -1,7 +1,7 @@
 // Says in a question what the trash will keep, and undoes a purge or deletion from the toast that reports it.
 import { ApiError, runCommand } from "./api.js";
 import { h } from "./dom.js";
-import { HOUR, SECOND, count, route, sentence } from "./format.js";
+import { HOUR, SECOND, count, number, route, sentence } from "./format.js";
 import { button, buttonRow, closeButton, withCommands } from "./parts.js";
 import { dismissDialog, openDialog, showToast, watchFront } from "./screen.js";
 import { runWithExpiryCheck, warningAlert } from "./transfer.js";
@@ -21,9 +21,26 @@ const RETRY_DURATION = 24 * HOUR; // An Undo that has failed must outlast the ou
  */
 export function trashOutlook({ restorable, trash_note: note, in_trash: inTrash = 0 }) {
   return [
-    inTrash > 0 && `This also deletes ${count(inTrash, "message")} in the trash. `,
+    inTrash > 0 && `This includes ${count(inTrash, "message")} in the trash. `,
     note ? withCommands(sentence(note)) : !restorable && "This cannot be undone.",
   ];
+}
+
+/** @type {(reply: { purged: number, skipped?: number, in_trash?: number }) => number} */
+export const purgedCount = ({ purged, skipped = 0, in_trash: inTrash = 0 }) => purged + skipped + inTrash;
+
+/**
+ * Returns the toast for the reply to a purge. It names the queue, because its Undo button outlasts the screen.
+ *
+ * @param {string} queue
+ * @param {any} reply
+ * @returns {{ text: string, undo?: () => Promise<void> }}
+ */
+export function purgeOutcome(queue, reply) {
+  const { in_trash: inTrash, remaining_archived: lag } = reply;
+  const where = inTrash > 0 ? `, including ${number(inTrash)} in the trash` : "";
+  const rest = lag ? ` A lag of ${number(lag)} remains.` : "";
+  return { text: `Deleted ${number(purgedCount(reply))} from ${queue}${where}.${rest}`, undo: undoOf(queue, reply) };
 }
 
 /** @type {(task: any) => Promise<any>} */
@@ -109,11 +126,33 @@ async function restore(queue, requests, started) {
     showLeftOut(queue, reply);
     restored += task.moved;
     remaining += task.remaining ?? 0;
-    if (task.state !== "finished")
-      return `The restore has stopped after ${count(restored, "message")}. ${task.failure ?? ""} The rest are in the trash.`;
+    if (task.state !== "finished") return describeRestore(queue, { ...task, moved: restored });
   }
+  return describeRestore(queue, { state: "finished", moved: restored, remaining, created: true });
+}
+
+/** @type {(queue: string, task: any) => string} */
+function describeRestore(queue, { state, moved, remaining, failure = "", created }) {
+  if (state !== "finished")
+    return `The restore has stopped after ${count(moved, "message")}. ${failure} The rest are in the trash.`;
   const rest = remaining > 0 ? ` The trash keeps ${count(remaining, "message")} that cannot return.` : "";
-  return `Restored ${restored > 0 ? count(restored, "message") : queue}.${rest}`;
+  return `Restored ${moved === 0 && created ? queue : count(moved, "message")}.${rest}`;
+}
+
+/**
+ * Returns the toast for a restore that has started. Only its end tells the number of messages, so a second toast follows.
+ *
+ * @param {string} queue
+ * @param {any} reply
+ * @returns {string}
+ */
+export function followRestore(queue, reply) {
+  if (reply.state !== "running") return describeRestore(queue, reply);
+  waitForEnd(reply).then(
+    (task) => showToast(describeRestore(queue, { ...task, created: reply.created })),
+    () => {}, // The Trash page lists the task.
+  );
+  return `Restoring messages to ${queue}.`;
 }
 
 /**

@@ -407,8 +407,9 @@ describe("a test message", () => {
     await tab.fill({ "Routing key": "unknown" });
     await isRefused("Send", "The message was unroutable");
     await tab.fill({ "Routing key": "known" });
-    await tab.answer("Send");
+    await tab.click("Send");
     await tab.sees("Accepted as");
+    await tab.answer("Close");
     assert.equal(queue.show().messages, 2);
   });
 });

@@ -874,13 +874,13 @@ describe("the console", () => {
     await tab.visit("queue/board", "Waiting 1");
     await tab.click("Purge");
     await tab.answer("Delete 3");
-    await tab.sees("Deleted 3.");
+    await tab.sees("Deleted 3 from ");
     assert.deepEqual([board.show().messages, board.show().lag], [0, 0]);
     await topic.publish(3);
     ctl("subscription", "pause", "board");
     await tab.click("Purge");
     await tab.answer("Delete 1");
-    await tab.sees("Deleted 1. A lag of 2 remains.");
+    await tab.sees(/Deleted 1 from \S+\. A lag of 2 remains\./);
     await tab.visit("topic/scores", "Delete this topic");
     await tab.click("Delete this topic");
     await tab.sees("Its subscribed queues remain, but lose their lag.");
@@ -1237,7 +1237,7 @@ describe("the console", () => {
     await tab.examineIfFull("refused");
 
     ctl("key", "delete", "team", "--yes");
-    await tab.sees("The key was revoked");
+    await tab.sees("or was revoked");
     await tab.signIn(cluster.info.access_key);
   });
 
