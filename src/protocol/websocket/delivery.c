@@ -5,6 +5,7 @@
  * A message is formatted for each delivery, so the space for its usual fields is
  * reserved in one step and the fields are then copied in. */
 #include "base/text/text.h"
+#include "encoding/amqp091_block.h"
 #include "protocol/content/content.h"
 #include "protocol/content/system_attributes.h"
 #include "protocol/websocket/batch.h"
@@ -48,6 +49,20 @@ put_system_attributes(const struct delivery *d, struct bytes *out)
     }
 }
 
+/* Writes the routing key of an AMQP message as its subject, unless a topic has given it one. */
+static void
+put_routing_key(const struct delivery *d, struct bytes *out)
+{
+    if (d->fields.attributes_kind != ATTRIBUTES_AMQP091 ||
+        envelope_of(d->body, &d->fields).labels.subject.size > 0)
+        return;
+    struct slice key = amqp091_block_read(content_amqp091_block(d->body, &d->fields)).routing_key;
+    if (key.size == 0 || !utf8_is_valid(key))
+        return;
+    bytes_printf(out, ",\"%s\":", system_attribute_info(SYSTEM_ATTRIBUTE_PATH)->websocket);
+    content_put_string(out, key, false);
+}
+
 static void
 put_attributes(const struct content *c, struct bytes *out)
 {
@@ -72,6 +87,7 @@ put_additions(const struct delivery *d, const struct content *c, struct bytes *o
 {
     if (d->fields.envelope_size > 0)
         put_system_attributes(d, out);
+    put_routing_key(d, out);
     if (d->deliveries > 0) {
         bytes_put_text(out, ",\"deliveries\":");
         bytes_put_decimal(out, d->deliveries);
@@ -155,6 +171,7 @@ put_other_fields(const struct delivery *d, const struct content *c, struct bytes
     size_t begin = out->size;
     if (d->fields.envelope_size > 0)
         put_system_attributes(d, out);
+    put_routing_key(d, out);
     put_attributes(c, out);
     if (out->size > begin) {
         out->data[begin] = '{'; /* Replaces the comma before the first field. */
