@@ -50,6 +50,12 @@ encode_fields(struct bytes *out, const struct json_node *parent, unsigned depth)
 }
 
 bool
+binding_encode_table(const struct json_node *object, struct bytes *table)
+{
+    return encode_fields(table, object, 0);
+}
+
+bool
 binding_parse_arguments(const struct json_node *node,
                         enum binding_match match,
                         struct bytes *storage,

@@ -7,6 +7,9 @@
 #include "base/json/json_tree.h"
 #include "filter/bindings.h"
 
+/* Appends the members of an object to a field table. Returns false if a value has no such form. */
+bool binding_encode_table(const struct json_node *object, struct bytes *table) MUST_USE;
+
 /* Converts an object, a base64 string or null to the table that a filter stores. The result borrows
  * from the empty buffer `storage`. Returns false if the arguments are invalid. */
 bool binding_parse_arguments(const struct json_node *node,

@@ -41,6 +41,7 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/management/health.c \
 	src/admin/commands/management/objects.c \
 	src/admin/commands/management/policies.c \
+	src/admin/commands/management/publish.c \
 	src/admin/commands/management/totals.c \
 	src/admin/commands/management/view.c src/admin/commands/management/view.h \
 	src/admin/commands/management/walk.c src/admin/commands/management/walk.h \

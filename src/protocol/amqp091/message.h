@@ -7,6 +7,7 @@
 #define HF_PROTOCOL_AMQP091_MESSAGE_H
 
 #include "encoding/amqp091_block.h"
+#include "protocol/amqp/delay.h"
 #include "protocol/content/content.h"
 
 /* Fills in *ret_publish, which must be zeroed. p is the decoded form of block->properties.
@@ -19,6 +20,16 @@ enum status amqp091_message_publish(const struct amqp091_block *block,
                                     const struct amqp091_properties *p,
                                     struct slice body,
                                     struct publish_fields *ret_publish) MUST_USE;
+
+#define AMQP091_DELAY_RULE                                                                         \
+    "the header '" AMQP_DELIVERY_TIME_NAME "' must be an integer in milliseconds since 1970, at "  \
+    "most 100 years from now"
+
+/* Applies the header with a delivery time, if there is one. Returns false if it breaks
+ * AMQP091_DELAY_RULE. */
+bool amqp091_message_delay(struct slice headers,
+                           uint64_t wall_ms,
+                           struct publish_fields *publish) MUST_USE;
 
 /* A stored message in the form in which a consumer receives it. */
 struct amqp091_message {

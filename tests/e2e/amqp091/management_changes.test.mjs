@@ -42,6 +42,62 @@ after(async () => {
   await cluster?.down();
 });
 
+test("a script publishes with the routing, properties and permissions of AMQP", async () => {
+  const ch = await channel("post");
+  await ch.assertQueue("jobs", { arguments: { "x-max-length": 2, "x-overflow": "reject-publish" } });
+  await ch.assertExchange("events", "topic");
+  await ch.assertExchange("inner", "fanout", { internal: true });
+  await ch.bindQueue("jobs", "events", "mail.*");
+  const path = (exchange) => `POST exchanges/post/${exchange}/publish`;
+  const message = { routing_key: "mail.sent", payload: "hello", payload_encoding: "string", properties: {} };
+  const routed = async (exchange, fields, api) => (await ask(path(exchange), { ...message, ...fields }, api)).json;
+
+  const headers = { n: 1, list: ["a", true] };
+  const properties = { content_type: "a/b", delivery_mode: "2", timestamp: 1800000000, headers, unknown: 1 };
+  assert.deepEqual(await routed("events", { payload: "/wA=", payload_encoding: "base64", properties }), {
+    routed: true,
+  });
+  const got = await get(ch, "jobs");
+  assert.deepEqual([[...got.content], got.fields.exchange, got.fields.routingKey], [[255, 0], "events", "mail.sent"]);
+  assert.partialDeepStrictEqual(got.properties, {
+    contentType: "a/b",
+    deliveryMode: 2,
+    timestamp: 1800000000,
+    headers,
+  });
+  for (const exchange of ["events", "amq.default", "amq.topic"])
+    assert.deepEqual(await routed(exchange, { routing_key: "other" }), { routed: false });
+
+  const direct = { ...message, routing_key: "jobs", properties: [] };
+  const [publisher, other] = [
+    await admin.withKey("poster", "post~jobs:publish"),
+    await admin.withKey("non-publisher", "*:consume,manage"),
+  ];
+  await expect([[path("amq.default"), direct, 403, /publish permission/]], other);
+  await expect(
+    [
+      [path("events"), message, 403, /publish permission/],
+      [path("amq.default"), { ...direct, properties: { user_id: "anna" } }, 400, /user_id/],
+      [path("amq.default"), { ...direct, properties: { user_id: "poster" } }, 200],
+      [path("amq.default"), { ...direct, payload: "" }, 200],
+      [path("amq.default"), direct, 400],
+    ],
+    publisher,
+  );
+  await expect([
+    [path("missing"), message, 404],
+    [path("inner"), message, 400, /internal/],
+    [path("events"), { payload: "a" }, 400, /routing_key/],
+    [path("events"), { routing_key: "a" }, 400, /payload/],
+    [path("events"), { ...message, payload_encoding: "base64" }, 400, /base64/],
+    [path("events"), { ...message, properties: { priority: 256 } }, 400, /priority/],
+    [path("events"), { ...message, properties: { expiration: "soon" } }, 400, /expiration/],
+    [path("events"), { ...message, properties: { headers: { BCC: ["a"] } } }, 400, /BCC/],
+    [path("events"), { ...message, properties: { headers: { "x-opt-delivery-time": "a" } } }, 400, /delivery-time/],
+  ]);
+  assert.equal((await ch.checkQueue("jobs")).messageCount, 2);
+});
+
 test("an application can declare again what a script has declared", async () => {
   const args = { "x-max-length": 2, "x-dead-letter-exchange": "failed", "x-single-active-consumer": true };
   await expect([
@@ -285,7 +341,6 @@ test("invalid requests get a reason, and the parts that are left out name Holdfa
     ["GET users", undefined, 405, /holdfastctl key/],
     ["PUT users/anna", { password: "x" }, 405, /holdfastctl key/],
     ["PUT permissions/shop/anna", {}, 405, /holdfastctl key/],
-    ["POST exchanges/shop/events/publish", {}, 405, /holdfastctl pub/],
     ["POST queues/shop/plain/get", {}, 405, /holdfastctl msg/],
     ["POST definitions", {}, 405, /definitions apply/],
     ["DELETE channels/x", undefined, 405, /holdfast-management/],

@@ -121,17 +121,22 @@ view_read_text(struct view *v, const char *key, const char *absent)
     return node->type == JSON_STRING ? node->text : absent;
 }
 
-/* Returns an object. Some languages write an empty one as an array. */
+bool
+view_is_object(struct view *v, const char *key, const struct json_node *node)
+{
+    if (node->type != JSON_OBJECT && node->type != JSON_NULL &&
+        (node->type != JSON_ARRAY || node->count > 0))
+        view_fail(v, EXIT_USAGE, "'%s' must be an object", key);
+    return node->type == JSON_OBJECT;
+}
+
+/* Returns an object. */
 static const struct json_node *
 read_arguments(struct view *v)
 {
     static const struct json_node none = {.type = JSON_OBJECT};
     const struct json_node *node = json_tree_get(&v->fields, "arguments");
-    if (node->type == JSON_OBJECT)
-        return node;
-    if (node->type != JSON_NULL && (node->type != JSON_ARRAY || node->count > 0))
-        view_fail(v, EXIT_USAGE, "'arguments' must be an object");
-    return &none;
+    return view_is_object(v, "arguments", node) ? node : &none;
 }
 
 static struct argument

@@ -225,6 +225,7 @@ static const struct route CHANGE_ROUTES[] = {
     {"DELETE queues/%/*/contents", view_purge_queue, ROUTE_PLAIN},
     {"PUT exchanges/%/*", view_declare_exchange, ROUTE_PLAIN},
     {"DELETE exchanges/%/*", view_delete_exchange, ROUTE_PLAIN},
+    {"POST exchanges/%/*/publish", view_publish, ROUTE_PLAIN},
     {"POST bindings/%/e/*/q/*", view_bind, ROUTE_PLAIN},
     {"POST bindings/%/e/*/e/*", view_bind, ROUTE_TO_EXCHANGE},
     {"DELETE bindings/%/e/*/q/*/*", view_unbind, ROUTE_PLAIN},
@@ -268,7 +269,6 @@ static const struct {
     {"vhosts/%/permissions", USE_KEYS},
     {"vhosts/%/topic-permissions", USE_KEYS},
     {"definitions/", USE_DEFINITIONS},
-    {"exchanges/%/*/publish", "publish with an AMQP client, or with 'holdfastctl pub'"},
     {"queues/%/*/get",
      "read messages with 'holdfastctl msg list' and 'msg get', or in the console"},
 };

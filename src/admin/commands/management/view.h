@@ -14,6 +14,8 @@
  *
  *   {"status":201,"location":"TEXT"}
  *
+ * A publish has status 200, so its reply has only "body".
+ *
  * Both commands reply with {"status":405,"error":"TEXT"} to a request that Holdfast leaves out.
  * Core thread only. */
 #ifndef HF_ADMIN_COMMANDS_MANAGEMENT_VIEW_H
@@ -135,6 +137,9 @@ void view_put_host(struct view *v, const char *key, struct slice host);
 const char *view_read_text(struct view *v, const char *key, const char *absent);
 /* Works like view_read_text() for a boolean, which is false if it is absent. */
 bool view_read_flag(struct view *v, const char *key);
+/* Returns true if `node`, the member `key`, is an object. Fails the request unless it is otherwise null
+ * or an empty array, which some languages write for an empty object. */
+bool view_is_object(struct view *v, const char *key, const struct json_node *node);
 /* Finds out whether the host of the path has a queue or exchange that the caller may see. Returns
  * false if it has set is_detached, because the view must run again. Defined in totals.c. */
 bool view_search_host(struct view *v, bool *ret_has_objects) MUST_USE;
@@ -153,7 +158,7 @@ view_cb view_whoami, view_connections, view_close_connection, view_channels, vie
 view_cb view_nodes, view_node, view_node_memory, view_alarms, view_local_alarms, view_readiness,
     view_quorum, view_port, view_protocol, view_certificates;
 view_cb view_declare_queue, view_delete_queue, view_purge_queue, view_declare_exchange,
-    view_delete_exchange, view_bind, view_unbind;
+    view_delete_exchange, view_bind, view_unbind, view_publish;
 view_cb view_policies, view_policy, view_set_policy, view_delete_policy, view_set_host,
     view_delete_host;
 
