@@ -69,6 +69,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/delivery/forwarded.c src/broker/delivery/forwarded.h \
 	src/broker/delivery/isolation.c src/broker/delivery/isolation.h \
 	src/broker/delivery/lease.c src/broker/delivery/lease.h \
+	src/broker/delivery/outage.c src/broker/delivery/outage.h \
 	src/broker/delivery/requeue.c src/broker/delivery/requeue.h \
 	src/broker/delivery/retry.c src/broker/delivery/retry.h \
 	src/broker/delivery/roles.c src/broker/delivery/roles.h \

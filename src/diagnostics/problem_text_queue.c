@@ -8,6 +8,7 @@
 #include "base/topic_name.h"
 #include "broker/core/memory.h"
 #include "broker/delivery/dispatch.h"
+#include "broker/delivery/outage.h"
 #include "broker/delivery/session.h"
 #include "broker/delivery/trim.h"
 #include "broker/jobs/schedules.h"
@@ -765,6 +766,23 @@ cutoff_advice(enum cutoff reason)
 }
 
 static void
+endpoint_down(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct outage *o = of->readable != NULL ? outage_if_long(of->readable, of->now_ms) : NULL;
+    bytes_put_text(&s->text, "The HTTP endpoint has accepted no job for over 5 minutes.");
+    if (o != NULL) {
+        bytes_put_text(&s->text, " The last reason was ");
+        phrase_put_quoted(&s->text, blob_slice(o->reason));
+        bytes_put_u8(&s->text, '.');
+    }
+    bytes_put_text(&s->cause,
+                   "It is down or asks for a pause. The jobs wait, and use no attempts.");
+    advise(s, of,
+           "Start the endpoint, or correct --to of 'holdfastctl forward', whose log has the cause. "
+           "Delivery then continues by itself.");
+}
+
+static void
 cut_off(struct problem_text *s, const struct problem_subject *of)
 {
     const struct cutoffs *c = &of->cutoffs;
@@ -1073,6 +1091,7 @@ problem_text_queue(struct problem_text *s, enum problem_kind kind, const struct 
         [PROBLEM_MOVE_STALLED] = move_stalled,
         [PROBLEM_IMPORT_STALLED] = import_stalled,
         [PROBLEM_FAILING] = failing,
+        [PROBLEM_ENDPOINT_DOWN] = endpoint_down,
         [PROBLEM_CUT_OFF] = cut_off,
         [PROBLEM_NEARLY_FULL] = nearly_full,
         [PROBLEM_MISSED] = missed,

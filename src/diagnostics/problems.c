@@ -3,6 +3,7 @@
 #include "diagnostics/problems.h"
 
 #include "base/tls/validity.h"
+#include "broker/delivery/outage.h"
 #include "broker/publish/rejections.h"
 #include "diagnostics/forecast.h"
 #include "diagnostics/rates.h"
@@ -310,7 +311,8 @@ is_blocked_delay_queue(const struct queue_sample *f)
  * Dead letters from other queues and messages in delay queues should wait, and raise none of these
  * problems. Neither do messages that wait behind an unreadable segment or in a queue that is
  * paused, at its delivery rate, moving or being imported, because more consumers would not help.
- * For the same reason, "deliveries-failing" replaces "growing" and "backlog" when it is critical.
+ * For the same reason, "deliveries-failing" replaces "growing" and "backlog" when it is critical,
+ * and so does "endpoint-down".
  *
  * A consumer that uses short polling has no session or waiting poll, so a recent delivery also
  * counts as proof of a consumer. "no-consumer" is not raised while a retrying message
@@ -328,7 +330,8 @@ check_waiting(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
     bool has_no_consumer = f->consumers == 0 && f->polls == 0 && f->in_flight == 0 &&
                            !(f->has_key_limit && f->retrying > 0) &&
                            sample_age_ms(f->delivered_ms, now_ms) >= WAIT_MS;
-    bool is_slow = is_late && !has_no_consumer && p->severity[PROBLEM_FAILING] != SEVERITY_CRITICAL;
+    bool is_slow = is_late && !has_no_consumer && !f->is_endpoint_down &&
+                   p->severity[PROBLEM_FAILING] != SEVERITY_CRITICAL;
     bool is_growing = f->waiting >= f->earlier_waiting + GROWTH_MESSAGES;
     set(p, PROBLEM_NO_CONSUMER, warn_if(is_late && has_no_consumer),
         max_u64(since_ms, f->delivered_ms));
@@ -404,6 +407,8 @@ problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t 
     set(p, PROBLEM_IMPORT_STALLED, warn_if(is_stalled && !uuid_is_zero(&f->import_task)),
         f->advanced_ms);
     check_failing(p, f, now_ms);
+    set(p, PROBLEM_ENDPOINT_DOWN, critical_if(f->is_endpoint_down, SEVERITY_NONE),
+        excess_u64(now_ms, OUTAGE_LONG_MS));
     set(p, PROBLEM_UNRESPONSIVE, warn_if(f->consumers_unresponsive > 0), now_ms);
     set(p, PROBLEM_CUT_OFF, warn_if(f->is_cut_off), now_ms);
     check_waiting(p, f, now_ms);
@@ -437,6 +442,7 @@ problems_next_check_ms(const struct queue_sample *f, uint64_t now_ms)
         f->consumer_limit != 0 ? now_ms - f->slowest_age_ms + HELD_MS : 0,
         f->lag > 0 ? f->caught_up_ms + WAIT_MS : 0,
         is_moving ? f->advanced_ms + STALLED_MS : 0,
+        f->is_endpoint_down ? now_ms + MINUTE_MS : 0,
         f->rate_limited_until_ms,
         f->outage_ms + FAILING_MS,
         f->high_share_ms + FAILING_MS,

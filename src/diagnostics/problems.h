@@ -53,6 +53,7 @@
     X(PROBLEM_MOVE_STALLED, "move-stalled") \
     X(PROBLEM_IMPORT_STALLED, "import-stalled") \
     X(PROBLEM_FAILING, "deliveries-failing") \
+    X(PROBLEM_ENDPOINT_DOWN, "endpoint-down") \
     X(PROBLEM_CUT_OFF, "consumers-cut-off") \
     X(PROBLEM_NEARLY_FULL, "nearly-full") \
     X(PROBLEM_MISSED, "missed") \

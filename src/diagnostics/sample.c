@@ -11,6 +11,7 @@
 #include "broker/delivery/cutoffs.h"
 #include "broker/delivery/forward.h"
 #include "broker/delivery/forwarded.h"
+#include "broker/delivery/outage.h"
 #include "broker/publish/rejections.h"
 #include "broker/topic/backfill.h"
 #include "diagnostics/rates.h"
@@ -199,6 +200,7 @@ sample_read_queue(struct queue_sample *f,
     f->rejection_code = rejection_code(b, q, now_ms);
     f->dedup_ids = q->dedups.count;
     read_failures(f, q, now_ms);
+    f->is_endpoint_down = !q->is_paused && outage_if_long(q, now_ms) != NULL;
     f->is_cut_off = cutoffs_current(q, now_ms).rounds >= CUTOFFS_MANY;
     read_drops(f, q, now_ms);
     read_tasks(f, q, now_ms);

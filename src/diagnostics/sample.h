@@ -51,6 +51,7 @@ struct queue_sample {
     bool is_subscription;     /* True for a dedicated queue (queue/topic/subscription.h). */
     bool is_subscription_dlq; /* True for a subscription's dead-letter queue. */
     bool is_delivery_paused;  /* True after `queue pause`. */
+    bool is_endpoint_down;    /* See outage_if_long(). */
     bool is_cut_off;          /* True if its consumers were cut off in CUTOFFS_MANY rounds. */
     /* True if the queue has a message-ttl-ms, but forward_has_lasting_head(). */
     bool is_expiry_blocked;

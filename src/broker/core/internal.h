@@ -82,6 +82,7 @@ struct lifetime;
 struct parked;
 struct recovery;
 struct router;
+struct outage;
 struct task_runner;
 struct throttle;
 
@@ -136,6 +137,7 @@ struct leader_queue {
         uint8_t dead, missed, expired;
     } bursts;
     struct searches *searches; /* NULL until the queue has a selective consumer. */
+    struct outage *outage;     /* See broker/delivery/outage.h. Usually NULL. */
     struct throttle *throttle; /* The token buckets (broker/delivery/throttle.h), or NULL. */
     /* The consumers whose disconnected sessions are saved for a resume, ordered by
      * expiry. */

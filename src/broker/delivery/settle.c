@@ -15,6 +15,7 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/forward.h"
 #include "broker/delivery/isolation.h"
+#include "broker/delivery/outage.h"
 #include "broker/delivery/requeue.h"
 #include "broker/delivery/retry.h"
 #include "broker/delivery/session.h"
@@ -244,6 +245,7 @@ settle_apply(struct broker *b,
     if (settle->is_undeliverable_here && c->is_link)
         selective_exclude(b, c->consumer, &m->id);
     bool is_durable = m->fields.durability > 0;
+    outage_add(c->lq, settle, b->clock.time_ms);
     uint64_t required_batch = apply_outcome(b, c->lq, m, settle);
     if (settle->reason == NULL)
         return required_batch;

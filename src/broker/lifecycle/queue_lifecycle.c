@@ -17,6 +17,7 @@
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/forward.h"
 #include "broker/delivery/lease.h"
+#include "broker/delivery/outage.h"
 #include "broker/delivery/session.h"
 #include "broker/delivery/throttle.h"
 #include "broker/delivery/trim.h"
@@ -110,6 +111,7 @@ leader_queue_free(struct broker *b, struct leader_queue *lq)
     delays_queue_fini(lq);
     throttle_queue_fini(b, lq);
     failures_clear(lq);
+    outage_clear(lq);
     sessions_queue_fini(b, lq);
     selective_queue_fini(b, lq);
     for (enum timer_kind kind = 0; kind < LEADER_QUEUE_TIMERS; kind++)
@@ -191,7 +193,7 @@ leader_queue_may_idle(const struct broker *b, const struct leader_queue *lq)
            delays_queue_is_idle(lq) && failures_queue_is_idle(lq) && selective_queue_is_idle(lq) &&
            dispatch_queue_is_idle(lq) && import_queue_is_idle(lq) &&
            archive_trim_queue_is_idle(lq) && throttle_queue_is_idle(lq) &&
-           forward_queue_is_idle(lq);
+           forward_queue_is_idle(lq) && lq->outage == NULL;
 }
 
 void
@@ -200,6 +202,7 @@ leader_queue_try_idle(struct broker *b, struct leader_queue *lq)
     if (has_users(lq))
         return;
     selective_queue_fini(b, lq);
+    outage_clear(lq);
     if (failures_current(lq->queue, b->clock.time_ms) == NULL)
         failures_clear(lq);
     if (!leader_queue_may_idle(b, lq))

@@ -465,6 +465,41 @@ START_TEST(an_outage_lasts_through_the_backoff_and_ends_with_an_ack)
 }
 END_TEST
 
+/* Snoozes a job every 10 seconds for `ms`, and returns the severity of "endpoint-down". */
+static enum severity
+snooze_for(const struct uuid *id, const char *reason, uint64_t ms)
+{
+    for (uint64_t passed_ms = 0; passed_ms < ms; passed_ms += 10000) {
+        struct request *r = world_request(RPC_SETTLE, 5);
+        r->settle = (struct settle_fields){.id = *id,
+                                           .has_id = true,
+                                           .outcome = OUTCOME_SNOOZE,
+                                           .has_retry = true,
+                                           .retry_ms = 1000,
+                                           .reason = world_body(reason, NULL)};
+        world_send(&w, r);
+        pass(10000);
+    }
+    return monitor_next(&monitor, NULL)->problems.severity[PROBLEM_ENDPOINT_DOWN];
+}
+
+START_TEST(an_endpoint_that_is_down_for_five_minutes_is_a_problem_until_an_ack_or_silence)
+{
+    subscribe(&w, 5);
+    struct uuid id = send_text(&w, "job", 0);
+    ck_assert_int_eq(snooze_for(&id, "the report is not ready", 6 * MINUTE_MS), SEVERITY_NONE);
+    ck_assert_int_eq(snooze_for(&id, "HTTP 502", 5 * MINUTE_MS), SEVERITY_NONE);
+    ck_assert_int_eq(snooze_for(&id, "HTTP 503: busy", 20000), SEVERITY_CRITICAL);
+    report_problems(new_report(), NULL, NULL);
+    expect("5 minutes. The last reason was \\'HTTP 503: busy\\'.");
+    expect("for over 5 minutes.','cause'"); /* The redacted text, which notifications use. */
+    if (_i == 0)
+        settle(&id, OUTCOME_ACK);
+    pass(_i == 0 ? 1000 : 3 * MINUTE_MS);
+    ck_assert_uint_eq(monitor.queue_problems[PROBLEM_ENDPOINT_DOWN][SEVERITY_CRITICAL], 0);
+}
+END_TEST
+
 static struct uuid
 send_with_key(const char *key)
 {
@@ -956,6 +991,8 @@ suite_monitor(void)
     tcase_add_loop_test(tc, a_short_run_of_acks_does_not_hide_many_failures, 0, 3);
     tcase_add_test(tc, expired_leases_count_until_their_jobs_succeed);
     tcase_add_loop_test(tc, failures_are_weighed_only_against_recent_acks, 0, 2);
+    tcase_add_loop_test(
+        tc, an_endpoint_that_is_down_for_five_minutes_is_a_problem_until_an_ack_or_silence, 0, 2);
     tcase_add_test(tc, consumers_that_are_cut_off_after_reconnecting_are_a_problem_for_an_hour);
     tcase_add_loop_test(tc, an_unresponsive_consumer_is_a_problem_until_it_answers_or_leaves,
                         RPC_CLOSED, RPC_PROGRESS + 1);
