@@ -362,15 +362,22 @@ handle_rejected_resume(struct holdfast_consumer *c)
     connection_notify(&c->connection, HOLDFAST_SESSION_LOST, &reason);
 }
 
+/* Returns a queue setting from the reply to a login, or 0 if it is absent. */
+static uint64_t
+read_setting(const struct fields *reply, const char *name)
+{
+    struct fields settings;
+    const struct slice *raw = fields_find(reply, "settings", JSON_OBJECT);
+    return raw != NULL && fields_parse(&settings, *raw)
+               ? MIN(fields_number(&settings, name), UINT32_MAX)
+               : 0;
+}
+
 /* Returns the longest time for which the consumer may send nothing. */
 static uint64_t
 send_interval_ms(const struct fields *reply)
 {
-    struct fields settings;
-    const struct slice *raw = fields_find(reply, "settings", JSON_OBJECT);
-    uint64_t secs = raw != NULL && fields_parse(&settings, *raw)
-                        ? MIN(fields_number(&settings, "consumer-timeout-secs"), UINT32_MAX)
-                        : 0;
+    uint64_t secs = read_setting(reply, "consumer-timeout-secs");
     return secs != 0 ? MIN(secs * 1000 / 3, SEND_INTERVAL_MAX_MS) : SEND_INTERVAL_MAX_MS;
 }
 
@@ -422,6 +429,7 @@ handle_login_cb(struct connection *l, const struct fields *reply)
         return;
     (void)fields_copy(reply, "sessionid", c->session, sizeof c->session);
     l->send_interval_ms = send_interval_ms(reply);
+    c->ack_timeout_secs = read_setting(reply, "ack-timeout-secs");
     c->refused_ms = 0;
     c->busy_ms = now_monotonic_ms();
     c->is_catching_up = !is_copy(c) && c->has_received;

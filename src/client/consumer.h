@@ -43,7 +43,8 @@ struct holdfast_consumer {
     /* The state of the session. */
     char session[HOLDFAST_ID_SIZE]; /* The session id, or empty. */
     bool has_received;
-    uint64_t refused_ms; /* The time of the first rejected resume, or 0. */
+    uint64_t refused_ms;       /* The time of the first rejected resume, or 0. */
+    uint64_t ack_timeout_secs; /* The queue's setting at the last login, or 0. */
 
     /* The state of the current socket. */
     uint64_t capacity;        /* The capacity last sent to the server. */

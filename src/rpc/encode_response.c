@@ -173,6 +173,8 @@ code_login_reply(struct codec *c, struct login_fields *login)
     CODE(c, login->settings.max_message_bytes);
     CODE(c, login->settings.consumer_timeout_secs);
     CODE(c, login->settings.max_capacity);
+    if (code_has(c, 3, false))
+        CODE(c, login->settings.ack_timeout_secs);
     CODE_TEXT(c, login->node.address, login->node.address_size);
 }
 

@@ -441,6 +441,7 @@ struct login_settings {
     uint32_t max_message_bytes;
     uint32_t consumer_timeout_secs;
     uint32_t max_capacity;
+    uint32_t ack_timeout_secs;
 };
 
 struct login_fields {

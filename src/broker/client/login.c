@@ -191,6 +191,7 @@ settings_of(const struct queue *q)
     return (struct login_settings){
         .max_message_bytes = (uint32_t)setting_effective(q->settings, SETTING_MAX_MESSAGE_BYTES),
         .consumer_timeout_secs = (uint32_t)q->settings[SETTING_CONSUMER_TIMEOUT_SECS],
+        .ack_timeout_secs = (uint32_t)q->settings[SETTING_ACK_TIMEOUT_SECS],
         .max_capacity = (uint32_t)session_max_capacity(q),
     };
 }

@@ -31,6 +31,8 @@ options_parse(
         .seconds = 10,
         .interval_secs = 1,
         .reconnect_secs = 60,
+        .concurrency = 8,
+        .request_timeout_secs = 600,
     };
     for (int i = 1; i < argc && strcmp(argv[i], "--") != 0; i++)
         /* Detect --json even if an earlier option is invalid. */

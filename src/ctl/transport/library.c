@@ -2,7 +2,7 @@
  * number of reconnection attempts. */
 #include "ctl/transport/library.h"
 
-#include "client/client.h"
+#include "client/consumer.h"
 #include "ctl/cli/exit.h"
 #include "ctl/cli/interrupt.h"
 #include "ctl/transport/login.h"
@@ -27,7 +27,11 @@ listener_cb(enum holdfast_event event,
             ctl_note(l->o, "reconnected");
         break;
     case HOLDFAST_DISCONNECTED:
-        if (reason->code != HOLDFAST_TOO_LARGE && !atomic_exchange(&l->is_broken, true))
+        if (reason->code == HOLDFAST_TOO_LARGE || atomic_exchange(&l->is_broken, true))
+            break;
+        if (l->is_service)
+            ctl_note(l->o, "connection lost: %s; reconnecting", reason->reason);
+        else
             ctl_note_outage(l->o, reason->reason);
         break;
     case HOLDFAST_SESSION_LOST:
@@ -49,7 +53,7 @@ static enum ctl_exit
 adopt(struct library *l, const struct login_target *t, struct wsclient *ws)
 {
     const struct options *o = l->o;
-    const struct holdfast_options options = {
+    struct holdfast_options options = {
         .urls = t->target.url,
         .ca = t->target.ca,
         .host = t->target.host,
@@ -66,6 +70,9 @@ adopt(struct library *l, const struct login_target *t, struct wsclient *ws)
         .context = l,
     };
     struct holdfast_error error;
+    if (l->is_service)
+        options.outage_timeout_ms = options.grace_ms = options.close_timeout_ms =
+            options.heartbeat_ms = 0;
     if (client_create(&options, &t->login, &l->client, &error) != 0) {
         wsclient_free(ws);
         return library_fail(l, &error);
@@ -76,17 +83,39 @@ adopt(struct library *l, const struct login_target *t, struct wsclient *ws)
     return CTL_DONE;
 }
 
-enum ctl_exit
-library_open(struct library *l, const struct options *o, const char *role)
+static enum ctl_exit
+dial_and_adopt(struct library *l, const char *role)
 {
-    struct login_target t = {.role = role};
+    struct login_target t = {.role = role, .reports_not_found = l->is_service};
     struct wsclient *ws = NULL;
-    *l = (struct library){.o = o};
-    enum ctl_exit code = login_dial(o, &t, &ws);
+    enum ctl_exit code = login_dial(l->o, &t, &ws);
     if (code == CTL_DONE)
         code = adopt(l, &t, ws);
     login_target_fini(&t);
     return code;
+}
+
+enum ctl_exit
+library_open(struct library *l, const struct options *o, const char *role)
+{
+    *l = (struct library){.o = o};
+    return dial_and_adopt(l, role);
+}
+
+enum ctl_exit
+library_open_service(struct library *l, const struct options *o)
+{
+    *l = (struct library){.o = o, .is_service = true};
+    return dial_and_adopt(l, "subscriber");
+}
+
+uint64_t
+library_ack_timeout_secs(struct holdfast_consumer *consumer)
+{
+    client_lock(consumer->connection.client);
+    uint64_t secs = consumer->ack_timeout_secs;
+    client_unlock(consumer->connection.client);
+    return secs;
 }
 
 enum ctl_exit

@@ -6,9 +6,8 @@
 #include "base/text/printable.h"
 #include "base/text/text.h"
 #include "ctl/transport/https.h"
+#include "ctl/transport/outgoing_curl.h"
 
-#include <assert.h>
-#include <curl/curl.h>
 #include <fnmatch.h>
 #include <inttypes.h>
 #include <netdb.h>
@@ -22,7 +21,6 @@
 #define SUBJECT_BYTES 200
 #define LINE_COLUMNS  76  /* The limit of quoted-printable text (RFC 2045). */
 #define SHOWN_BYTES   300 /* The part of a webhook's reply that an error shows. */
-#define SECRET_BYTES  10  /* A part of a webhook's URL with this length may be a secret. */
 
 struct transfer {
     CURL *curl;
@@ -31,13 +29,6 @@ struct transfer {
     struct bytes reply;  /* The start of the body of a webhook's reply. */
     char details[CURL_ERROR_SIZE];
 };
-
-/* Sets an option. That fails only if memory runs out, which is fatal as in mem_alloc(). */
-#define SET(t, option, value)                                                                      \
-    do {                                                                                           \
-        CURLcode set_result = curl_easy_setopt((t)->curl, option, value);                          \
-        assert(set_result == CURLE_OK);                                                            \
-    } while (0)
 
 /* --- URLs and addresses --- */
 
@@ -142,7 +133,8 @@ static size_t
 body_cb(char *data, size_t size, size_t count, void *context)
 {
     struct transfer *t = context;
-    bytes_put(&t->reply, data, min_u64(size * count, SHOWN_BYTES + SECRET_BYTES - t->reply.size));
+    bytes_put(&t->reply, data,
+              min_u64(size * count, SHOWN_BYTES + OUTGOING_SECRET_BYTES - t->reply.size));
     return size * count;
 }
 
@@ -206,17 +198,28 @@ explain(const struct transfer *t, CURLcode result, struct bytes *error)
         bytes_put_text(error, curl_easy_strerror(result));
 }
 
+void
+outgoing_mask(uint8_t *shown, struct slice reply, struct slice secret, size_t width)
+{
+    for (size_t at = 0; at + width <= reply.size; at++)
+        if (secret.size >= width && slice_contains(secret, slice_of(reply.data + at, width)))
+            memset(shown + at, '*', width);
+}
+
+void
+outgoing_mask_path(uint8_t *shown, struct slice reply, const char *url)
+{
+    const struct slice path = slice_from_text(path_of(url));
+    outgoing_mask(shown, reply, path, clamp_u64(path.size, 2, OUTGOING_SECRET_BYTES));
+}
+
 /* Appends the start of a reply. Asterisks replace whatever repeats a part of the URL's path or query. */
 static void
 put_reply(struct bytes *error, struct slice reply, const char *url)
 {
-    const struct slice secret = slice_from_text(path_of(url));
-    const size_t width = clamp_u64(secret.size, 2, SECRET_BYTES);
     struct bytes shown = {0};
     bytes_put_slice(&shown, reply);
-    for (size_t at = 0; at + width <= reply.size; at++)
-        if (slice_contains(secret, slice_of(reply.data + at, width)))
-            memset(shown.data + at, '*', width);
+    outgoing_mask_path(shown.data, reply, url);
     bytes_put_text(error, ". Its reply begins with: ");
     printable_put_inline(error, slice_of(shown.data, min_u64(shown.size, SHOWN_BYTES)));
     bytes_fini(&shown);

@@ -347,6 +347,8 @@ put_end(const struct request *r, struct bytes *out)
                          min_u64(settings->max_message_bytes, LIMIT_TEXT_MESSAGE_BYTES));
         put_number_field(out, ",\"consumer-timeout-secs\":", settings->consumer_timeout_secs);
         put_number_field(out, ",\"max-subscriber-capacity\":", settings->max_capacity);
+        if (settings->ack_timeout_secs != 0)
+            put_number_field(out, ",\"ack-timeout-secs\":", settings->ack_timeout_secs);
         bytes_put_text(out, r->login->has_batches ? "},\"batch\":true" : "}");
     }
     bytes_put_u8(out, '}');
