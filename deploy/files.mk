@@ -29,7 +29,7 @@ examples_DATA = \
 
 if HAVE_SYSTEMD
 systemdsystemunit_DATA = units/holdfast.service units/holdfast-backup.service deploy/systemd/holdfast-backup.timer \
-	units/holdfast-notify.service
+	units/holdfast-notify.service units/holdfast-forward@.service
 sysusersdir = $(prefix)/lib/sysusers.d
 sysusers_DATA = deploy/systemd/holdfast-users.conf
 tmpfilesdir = $(prefix)/lib/tmpfiles.d
@@ -37,7 +37,7 @@ tmpfiles_DATA = deploy/systemd/holdfast-data.conf
 endif
 
 # The units contain the absolute paths of their programs.
-CLEANFILES += units/holdfast.service units/holdfast-backup.service units/holdfast-notify.service
+CLEANFILES += units/holdfast.service units/holdfast-backup.service units/holdfast-notify.service units/holdfast-forward@.service
 units/holdfast.service: $(srcdir)/deploy/systemd/holdfast.service Makefile
 	$(AM_V_GEN)$(MKDIR_P) units && \
 	    sed 's|/usr/local/sbin/|$(sbindir)/|' $(srcdir)/deploy/systemd/holdfast.service >$@.new && mv $@.new $@
@@ -47,3 +47,6 @@ units/holdfast-backup.service: $(srcdir)/deploy/systemd/holdfast-backup.service 
 units/holdfast-notify.service: $(srcdir)/deploy/systemd/holdfast-notify.service Makefile
 	$(AM_V_GEN)$(MKDIR_P) units && \
 	    sed 's|/usr/local/bin/|$(bindir)/|' $(srcdir)/deploy/systemd/holdfast-notify.service >$@.new && mv $@.new $@
+units/holdfast-forward@.service: $(srcdir)/deploy/systemd/holdfast-forward@.service Makefile
+	$(AM_V_GEN)$(MKDIR_P) units && \
+	    sed 's|/usr/local/bin/|$(bindir)/|' $(srcdir)/deploy/systemd/holdfast-forward@.service >$@.new && mv $@.new $@

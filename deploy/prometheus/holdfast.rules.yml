@@ -382,6 +382,14 @@ groups:
           description: holdfastctl problems names the queue, the count, and the setting or policy.
           runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#messages-are-missing
 
+      - alert: HoldfastEndpointDown
+        expr: sum(holdfast_problems{kind="endpoint-down"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: The HTTP endpoint of a queue has accepted no job for five minutes
+          description: holdfastctl problems names the queue and the last reason.
+          runbook_url: https://holdfast.example/docs/operations/troubleshooting.html#an-http-endpoint-is-down
+
       - alert: HoldfastConsumersCutOff
         expr: sum(holdfast_problems{kind="consumers-cut-off"}) > 0
         labels: {severity: warning}

@@ -30,6 +30,7 @@ const FIGURES = {
   backlog: ["waiting", "waiting"],
   "dead-letters": ["dead", "dead"],
   "deliveries-failing": ["retrying", "retrying"],
+  "endpoint-down": ["waiting", "waiting"],
   growing: ["waiting", "waiting"],
   "no-consumer": ["waiting", "waiting"],
   paused: ["waiting", "waiting"],
