@@ -294,6 +294,7 @@ test("deleting a queue ends its links but not their connection", async () => {
   await receiver.receive();
   ctl("queue", "delete", "doomed", "--yes");
   for (const link of [sender, receiver]) assert.match(await link.ended(), /amqp:link:detach-forced/);
+  await assert.rejects(sender.send({ body: "late" }), /amqp:link:detach-forced/);
   await passMessage({ sender: await connection.sender("doomed"), receiver: await connection.receiver("doomed") });
 });
 

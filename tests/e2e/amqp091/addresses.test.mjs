@@ -24,7 +24,7 @@ async function open(vhost, options = {}) {
 
 /** Sends a message and returns the name of its outcome. */
 async function outcomeOf(sender, message) {
-  const delivery = sender.rhea.send(message);
+  const delivery = sender.transfer(message);
   await sender.when("outcome", () => delivery.remote_settled);
   return delivery.remote_state.constructor.composite_type;
 }

@@ -171,20 +171,27 @@ export class Connection extends Endpoint {
 }
 
 class Sender extends Endpoint {
-  /** Sends a rhea message or its encoded bytes, and waits until the server accepts it. */
+  /** Starts a transfer of a rhea message or its encoded bytes, and returns the delivery. Throws if the link has ended.
+   * rhea would send the transfer after its own detach, which is a session error (AMQP 1.0, section 2.8.17). */
+  transfer(message) {
+    if (this.error) throw this.error;
+    return this.rhea.send(Buffer.isBuffer(message) ? message : rhea.message.encode(message), undefined, 0);
+  }
+
+  /** Sends a message like transfer(), and waits until the server accepts it. */
   async send(message) {
-    const delivery = this.rhea.send(Buffer.isBuffer(message) ? message : rhea.message.encode(message), undefined, 0);
+    const delivery = this.transfer(message);
     await this.when("outcome", () => delivery.remote_settled);
     if (delivery.remote_state?.constructor.composite_type !== "accepted") throw errorOf(delivery.remote_state?.error);
   }
 }
 
-class Coordinator extends Endpoint {
+class Coordinator extends Sender {
   /** Sends a declare or discharge, and returns its outcome. Throws the error of a rejected outcome. */
   async command(code, ...fields) {
     const writer = new rhea.types.Writer();
     writer.write(described(code, ...fields));
-    const delivery = this.rhea.send(Buffer.concat([AMQP_VALUE_DESCRIPTOR, writer.toBuffer()]), undefined, 0);
+    const delivery = this.transfer(Buffer.concat([AMQP_VALUE_DESCRIPTOR, writer.toBuffer()]));
     await this.when("outcome", () => delivery.remote_settled);
     if (delivery.remote_state.error) throw errorOf(delivery.remote_state.error);
     return delivery.remote_state;
@@ -214,7 +221,7 @@ class Transaction {
 
   /** Sends a message in the transaction without waiting for its outcome, as Qpid JMS does. */
   send(sender, message) {
-    const delivery = sender.rhea.send(message);
+    const delivery = sender.transfer(message);
     transferStates(sender.rhea.session).set(delivery.tag, described(TRANSACTIONAL_STATE, this.id));
   }
 
