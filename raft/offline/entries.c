@@ -64,6 +64,7 @@ scan(struct disk_entries *entries, struct disk_error *e)
         .snapshot_term = snapshot->term,
         .first_index = d->first,
         .last_index = d->last,
+        .commit_index = d->boot.commit,
         .members = s.members.newest,
         .node_id = d->node_id,
     };

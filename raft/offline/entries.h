@@ -16,7 +16,8 @@ struct disk_entries_info {
     /* The index of the log's first entry. It can be at or below snapshot_index, because
      * the log retains some entries that the snapshot covers. */
     uint64_t first_index;
-    uint64_t last_index; /* The last index, or first_index - 1 if the log is empty. */
+    uint64_t last_index;   /* The last index, or first_index - 1 if the log is empty. */
+    uint64_t commit_index; /* See rlog_found.commit. */
     /* The newest configuration in the log or the snapshot. */
     struct rlog_members members;
     struct history_id history;

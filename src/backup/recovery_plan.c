@@ -1,20 +1,8 @@
 /* Words the question of `cluster recover`. */
 #include "backup/recovery_plan.h"
 
-#include "base/minmax.h"
 #include "base/text/calendar.h"
 #include "store/disk/complete_dir.h"
-
-/* A deposed leader steps down within this many election timeouts. Until then, its uncommitted
- * entries can be later than the messages that its successor confirms. */
-#define DEPOSED_TIMEOUTS 3
-
-void
-recovery_plan_estimate(struct recovery_point *point, uint64_t commit, uint64_t election_ms)
-{
-    point->complete_ms =
-        excess_u64(point->time_ms, commit < point->index ? DEPOSED_TIMEOUTS * election_ms : 0);
-}
 
 /* Names the newest complete copy that a standby has kept in `dir`, if there is one. */
 static void
@@ -51,7 +39,13 @@ recovery_plan_describe(struct recovery_plan *plan,
         bytes_put(out, lines.data, lines.size);
         put_complete_copy(files->dir, out);
     }
-    bytes_put_text(out, "Later changes will be lost.");
+    bytes_put_text(out, "Later changes will be lost");
+    if (plan->point.complete_ms < plan->point.time_ms) {
+        bytes_put_text(out, ", except for those up to ");
+        calendar_put(out, plan->point.time_ms);
+        bytes_printf(out, " that this %s has. A rescue can repeat their messages", subject);
+    }
+    bytes_put_u8(out, '.');
     bytes_fini(&lines);
 }
 

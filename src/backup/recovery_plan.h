@@ -12,10 +12,6 @@ struct recovery_plan {
     struct missing_files missing;
 };
 
-/* Sets point->complete_ms for a node that has applied its log without a leader. `commit` is the
- * commit index of its latest clean stop. */
-void recovery_plan_estimate(struct recovery_point *point, uint64_t commit, uint64_t election_ms);
-
 /* Sets plan->missing from the state s, and appends the text of the question to `out`, without a
  * final newline. plan->point must be set. s is NULL if the files are known to be complete.
  * `subject` is "standby" or "node". */

@@ -25,6 +25,8 @@ apply_log(struct data_state *d, const struct log_trial *trial)
         else
             state_skip(d->state, index);
         d->term = entry.term;
+        if (index <= info->commit_index)
+            d->committed_ms = d->state->timestamp_ms;
         blob_put(entry.blob);
     }
     return ST_OK;
@@ -42,6 +44,7 @@ load(struct data_state *d, const struct log_trial *trial, struct disk_error *err
         st = log_trial_load_snapshot(d->files.dir, info->snapshot_index, &d->state);
     if (st == ST_OK) {
         state_skip(d->state, info->snapshot_index);
+        d->committed_ms = d->state->timestamp_ms;
         st = apply_log(d, trial);
     }
     if (st != ST_OK)

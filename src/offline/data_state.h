@@ -10,6 +10,8 @@ struct data_state {
     struct data_files files;
     struct disk_entries *entries; /* Keeps the directory locked. */
     uint64_t term;                /* The term of the last entry that was applied. */
+    /* The cluster time of the last entry that is known to be committed, or 0. */
+    uint64_t committed_ms;
     /* The first entry with a record that cannot be applied, or 0. The state omits such records. */
     uint64_t failed_index;
 };

@@ -216,8 +216,7 @@ open_with_plan(struct recovery *r, struct disk_error *error)
         st = disk_open(&r->options, &r->disk, error);
     if (st == ST_OK) {
         r->plan.point = recovery_point_of(data.state);
-        recovery_plan_estimate(&r->plan.point, disk_rlog(r->disk)->found.commit,
-                               r->config->election_ms);
+        r->plan.point.complete_ms = data.committed_ms;
         recovery_plan_describe(&r->plan, &data.files, data.state, "node", &r->question);
     }
     data_state_fini(&data);

@@ -75,16 +75,15 @@ point_at(const struct command *command, const struct rlog_status *log, uint64_t 
 }
 
 /* The recovery commits the entries that are not applied yet, so the point is the end of the log.
- * They may be those of a deposed leader, so only committed ones prove that nothing is missing. */
+ * They may be those of a deposed leader, and later than messages that its successor has confirmed.
+ * Only an entry that is known to be committed proves that nothing before its time is missing. */
 static struct recovery_point
 find_point(const struct command *command, const struct rlog_status *log)
 {
-    const struct node *n = command->node;
-    uint64_t commit = min_u64(disk_rlog(n->disk)->found.commit, log->last_index);
+    uint64_t commit =
+        clamp_u64(disk_rlog(command->node->disk)->found.commit, log->commit_index, log->last_index);
     struct recovery_point point = point_at(command, log, log->last_index);
-    if (n->startup.is_replaying || point.complete_ms == 0)
-        recovery_plan_estimate(&point, commit, n->config->election_ms);
-    point.complete_ms = max_u64(point.complete_ms, point_at(command, log, commit).time_ms);
+    point.complete_ms = point_at(command, log, commit).time_ms;
     return point;
 }
 

@@ -84,7 +84,7 @@ test("a standby that has restarted without its site takes over in place", async 
   const pid = t.cluster.pids()[STANDBY - 1];
   await t.refused(
     2,
-    /This standby is complete as of 20\S+Z\. Later changes will be lost\. Continue\?/,
+    /This standby is complete as of 20\S+Z\. Later changes will be lost.*\. Continue\?/,
     "cluster recover",
   );
   since = (await t.json("cluster recover --yes")).complete_as_of;
