@@ -10,7 +10,6 @@
 #include "raft/rlog.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #define CHECK_INTERVAL_MS    200
 /* The watchdog's own time suits election timeouts up to this one. */
@@ -67,28 +66,6 @@ warn_if_unlisted(const struct node *n, const struct rlog_members *m)
                                 "member; add this member to it on all nodes"));
 }
 
-bool
-node_is_moved_standby(const struct node *n, uint64_t id)
-{
-    const struct rlog_member *m = rlog_members_find(&n->linked_members, id);
-    return m != NULL && (n->moved_standbys >> (m - n->linked_members.members) & 1) != 0;
-}
-
-static void
-track_moves(struct node *n, const struct rlog_members *next)
-{
-    uint32_t moved = 0;
-    for (uint32_t i = 0; i < next->count; i++) {
-        const struct rlog_member *m = &next->members[i];
-        const struct rlog_member *old = rlog_members_find(&n->linked_members, m->id);
-        if (old != NULL && !old->is_voter && !m->is_voter &&
-            (strcmp(old->address, m->address) != 0 || node_is_moved_standby(n, m->id)))
-            moved |= 1u << i;
-    }
-    n->linked_members = *next;
-    n->moved_standbys = moved;
-}
-
 static void
 follow_members(struct node *n)
 {
@@ -101,7 +78,6 @@ follow_members(struct node *n)
     if (generation != n->members_generation)
         log_members(&members);
     warn_if_unlisted(n, &members);
-    track_moves(n, &members);
     n->members_generation = generation;
     n->members_committed = committed;
     cluster_set_members_index(n->cluster, committed);

@@ -19,9 +19,6 @@ bool node_meet_peer(struct node *n, uint64_t peer) MUST_USE;
 /* Returns true if the data directory was created by `cluster join` and the node has not
  * yet received a member list. */
 bool node_is_joining(const struct node *n);
-/* Returns true if this process has seen a standby get a new address. A repeat of that change could
- * otherwise not be told from an interrupted addition of a voter. */
-bool node_is_moved_standby(const struct node *n, uint64_t id);
 /* Returns the feature bits for this node's hello frame. */
 uint64_t node_features(const struct node *n);
 /* Updates the peer links to match the members, and detects whether this node was

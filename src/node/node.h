@@ -119,9 +119,6 @@ struct node {
     /* The version of the member list that the peer links use. */
     uint64_t members_generation;
     uint64_t members_committed;
-    struct rlog_members linked_members;
-    /* Bit i is set if this process has seen linked_members.members[i] move as a standby. */
-    uint32_t moved_standbys;
     uint64_t members_at_ms; /* When to check next whether this node was removed. */
     bool is_removed;        /* True if the peers reject this node as a non-member. */
     /* True if this node has served alone although its cluster has other voters, or if `cluster recover`

@@ -3,7 +3,7 @@
  *
  * A membership change is a sequence of steps (raft/change.h). Each command performs the
  * next step and returns the current state. The client repeats the command until "done"
- * is true, as holdfastctl does. The node stores nothing between commands, so repeating
+ * is true, as holdfastctl does. Each step follows from replicated data, so repeating
  * the command also resumes a change after an interruption or a leader change. */
 #include "node/members.h"
 #include "admin/args.h"
@@ -14,6 +14,7 @@
 #include "base/text/quantity.h"
 #include "broker/core/audit.h"
 #include "cluster/address.h"
+#include "queue/events.h"
 #include "queue/ops.h"
 #include "raft/change.h"
 #include "raft/members.h"
@@ -85,8 +86,6 @@ put_member(struct json_writer *w,
     json_put_bool(w, "connected", is_up(n, m->id));
     if (s->role == RLOG_LEADER && p != NULL && p->is_connected && m->id != s->id)
         json_put_u64(w, "lag", rlog_peer_lag(s, p));
-    if (node_is_moved_standby(n, m->id))
-        json_put_bool(w, "moved", true);
     json_object_end(w);
 }
 
@@ -285,6 +284,10 @@ refuse_change(struct command *command,
                      "node %llu cannot be added: another member has that address", id);
 }
 
+static const char *const TARGET_NAMES[] = {[RLOG_TARGET_STANDBY] = "standby",
+                                           [RLOG_TARGET_VOTER] = "voter",
+                                           [RLOG_TARGET_REMOVED] = "none"};
+
 /* Records one step of a membership change in the audit log. `next` is the member list
  * after that step. */
 static void
@@ -298,6 +301,7 @@ audit_step(struct node *n, const struct rlog_change *change, const struct rlog_m
         .role = m == NULL     ? "none"
                 : m->is_voter ? "voter"
                               : "standby",
+        .target = TARGET_NAMES[change->target],
     };
     (void)broker_audit_node(replica_broker(n->replica), &event);
 }
@@ -370,6 +374,58 @@ check_address(struct command *command, const char *text)
     return is_valid;
 }
 
+/* Returns true if an event's details have this key and value. The value needs no escapes. */
+static bool
+has_detail(const struct stored_event *e, const char *key, const char *value)
+{
+    char text[32];
+    int size = snprintf(text, sizeof text, "\"%s\":\"%s\"", key, value);
+    return memmem(e->fields.details.data, e->fields.details.size, text, (size_t)size) != nullptr;
+}
+
+/* Returns the event of the latest step that has changed the member `id`, or nullptr. */
+static const struct stored_event *
+find_last_step(const struct state *s, uint64_t id)
+{
+    char prefix[32];
+    (void)snprintf(prefix, sizeof prefix, "\"node\":%llu,", (unsigned long long)id);
+    /* bound: EVENTS_CAPACITY_BYTES */
+    for (const struct stored_event *e = events_newest(s); e != nullptr; e = events_prev(e)) {
+        struct slice details = e->fields.details;
+        if ((e->fields.action == EVENT_MEMBER_ADD || e->fields.action == EVENT_MEMBER_REMOVE) &&
+            slice_skip_prefix(&details, prefix))
+            return e;
+    }
+    return nullptr;
+}
+
+/* Sets the target of a request that has an address and does not ask for a standby. If the node is a
+ * standby, the request either moves it or continues the addition of a voter. After the first step,
+ * the member list is the same for both, so that step's audit event decides. If that is missing, sends
+ * an error reply and returns false. */
+static bool
+choose_target(struct command *command, struct rlog_change *change)
+{
+    struct rlog_members members;
+    node_members(command->node, &members);
+    const struct rlog_member *m = rlog_members_find(&members, change->id);
+    if (m == nullptr || m->is_voter)
+        return true;
+    const struct stored_event *e = find_last_step(command_state(command), change->id);
+    if (strcmp(m->address, change->address) != 0 ||
+        (e != nullptr && has_detail(e, "target", "standby"))) {
+        change->target = RLOG_TARGET_STANDBY;
+        return true;
+    }
+    if (e != nullptr && has_detail(e, "target", "voter") && has_detail(e, "role", "standby"))
+        return true;
+    command_fail(command, EXIT_REFUSED,
+                 "node %llu is already a standby at that address. To give it a vote, run "
+                 "'holdfastctl cluster add %llu'",
+                 (unsigned long long)change->id, (unsigned long long)change->id);
+    return false;
+}
+
 void
 handle_cluster_add(struct command *command)
 {
@@ -378,7 +434,9 @@ handle_cluster_add(struct command *command)
         .address = command->args[1],
         .target = command->options.is_standby ? RLOG_TARGET_STANDBY : RLOG_TARGET_VOTER,
     };
-    if (change.address == NULL || check_address(command, change.address))
+    if (change.address == NULL ||
+        (check_address(command, change.address) &&
+         (command->options.is_standby || choose_target(command, &change))))
         take_step(command, &change);
 }
 

@@ -709,6 +709,7 @@ broker_audit_node(struct broker *b, const struct node_event *event)
     put_unless_null(&d, "queue", event->queue);
     put_unless_null(&d, "address", event->address);
     put_unless_null(&d, "role", event->role);
+    put_unless_null(&d, "target", event->target);
     finish(b, &d);
     return batch_open_number(b);
 }

@@ -30,6 +30,7 @@ struct node_event {
     const char *queue;
     const char *address;
     const char *role;
+    const char *target;
 };
 
 /* Adds an audit event for the current actor, and returns the batch that contains it. The

@@ -26,6 +26,7 @@
 struct change {
     const struct options *o;
     const char *words[WORDS_MAX + 1];
+    const char *address; /* The node's address for messages, or NULL. */
     /* True to wait until the standby has a complete copy, even after the change is done. */
     bool must_complete;
     struct progress progress;
@@ -40,6 +41,7 @@ struct change {
     uint64_t min_lag;
     bool is_done;
     bool is_up;
+    bool is_standby; /* True if the change is done, and has left the node a standby. */
     bool is_complete;
     uint64_t moved_ms; /* The time of the last progress. */
 };
@@ -58,8 +60,8 @@ read_reply(struct change *c)
     c->is_done = reply_bool(&c->reply.fields, "done");
     c->is_up = reply_bool(&c->reply.fields, "connected");
     /* During an upgrade, the leader may run a release that reports only "caught_up". */
-    bool has_complete = json_find(&c->reply.fields, "complete") != NULL;
-    c->is_complete = reply_bool(&c->reply.fields, has_complete ? "complete" : "caught_up");
+    c->is_standby = json_find(&c->reply.fields, "complete") != NULL;
+    c->is_complete = reply_bool(&c->reply.fields, c->is_standby ? "complete" : "caught_up");
     c->is_fetching = json_find(&c->reply.fields, "missing_segments") != NULL;
     if (c->is_fetching)
         state = slice_from_text("needed");
@@ -120,8 +122,8 @@ fail_stalled(struct change *c)
                         "there (see its log), that the address matches its cluster-listen, that "
                         "the leader, node %llu, can connect to it, and that its certificate is for "
                         "node %s. Then run this command again to resume",
-                        c->words[2], c->words[3] != NULL ? " at " : "",
-                        c->words[3] != NULL ? c->words[3] : "", secs, (unsigned long long)c->leader,
+                        c->words[2], c->address != NULL ? " at " : "",
+                        c->address != NULL ? c->address : "", secs, (unsigned long long)c->leader,
                         c->words[2]);
     return ctl_fail(o, CTL_TIMEOUT,
                     "%.*s; no progress for %llu s: fix the cause, then run this command again",
@@ -159,19 +161,15 @@ drive_and_print(struct change *c)
 
 enum role { ROLE_NONE, ROLE_STANDBY, ROLE_VOTER };
 
-/* What a command needs to know about the members before it changes them. */
+/* What a replacement needs to know about the members before it changes them. */
 struct roles {
     enum role old_role;
     enum role new_role;
-    bool is_move; /* True if the new node is a member that gets or has got a new address. */
     uint32_t voters;
 };
 
 static struct roles
-parse_roles(const struct control_reply *reply,
-            uint64_t old_id,
-            uint64_t new_id,
-            const char *address)
+parse_roles(const struct control_reply *reply, uint64_t old_id, uint64_t new_id)
 {
     struct roles roles = {};
     struct slice element;
@@ -184,19 +182,15 @@ parse_roles(const struct control_reply *reply,
         roles.voters += !is_standby;
         if (reply_u64(&member, "id") == old_id)
             roles.old_role = role;
-        if (reply_u64(&member, "id") == new_id) {
+        if (reply_u64(&member, "id") == new_id)
             roles.new_role = role;
-            roles.is_move = reply_bool(&member, "moved") ||
-                            !slice_equal_text(reply_text(&member, "address"), address);
-        }
     }
     json_object_fini(&member);
     return roles;
 }
 
-/* new_node is an id and an address. old_id is 0 if no node is replaced. */
 static enum ctl_exit
-request_roles(const struct options *o, uint64_t old_id, char **new_node, struct roles *ret_roles)
+request_roles(const struct options *o, uint64_t old_id, uint64_t new_id, struct roles *ret_roles)
 {
     struct options plain = control_plain_options(o);
     struct change c = {.o = &plain, .words = {"cluster", "members"}};
@@ -208,7 +202,7 @@ request_roles(const struct options *o, uint64_t old_id, char **new_node, struct 
     if (code == CTL_DONE && c.reply.exit != CTL_DONE)
         code = control_print(o, &c.reply);
     if (code == CTL_DONE)
-        *ret_roles = parse_roles(&c.reply, old_id, strtoull(new_node[0], NULL, 10), new_node[1]);
+        *ret_roles = parse_roles(&c.reply, old_id, new_id);
     control_reply_fini(&c.reply);
     return code;
 }
@@ -216,23 +210,17 @@ request_roles(const struct options *o, uint64_t old_id, char **new_node, struct 
 enum ctl_exit
 ctl_cluster_add(const struct options *o, char **argv)
 {
-    struct options add = *o;
-    struct change c = {.o = &add,
+    struct change c = {.o = o,
                        .words = {"cluster", "add", argv[0], argv[1]},
+                       .address = argv[1],
                        .must_complete = o->given[OPTION_STANDBY]};
-    struct roles roles = {};
-    enum ctl_exit code =
-        argv[1] == NULL || c.must_complete ? CTL_DONE : request_roles(o, 0, argv, &roles);
-    if (code != CTL_DONE)
-        return code;
-    if (roles.new_role == ROLE_STANDBY && roles.is_move) {
-        add.given[OPTION_STANDBY] = true;
+    enum ctl_exit code = drive_and_print(&c);
+    if (code == CTL_DONE && c.is_standby && !o->given[OPTION_STANDBY])
         ctl_note(o,
-                 "node %s has no vote, and a new address does not change that. To give it a vote, "
+                 "node %s has no vote, and an address does not change that. To give it a vote, "
                  "run 'holdfastctl cluster add %s'",
                  argv[0], argv[0]);
-    }
-    return drive_and_print(&c);
+    return code;
 }
 
 enum ctl_exit
@@ -259,14 +247,16 @@ enum ctl_exit
 ctl_cluster_replace(const struct options *o, char **argv)
 {
     struct options add = *o;
-    struct change in = {.o = &add, .words = {"cluster", "add", argv[1], argv[2]}};
+    struct change in = {
+        .o = &add, .words = {"cluster", "add", argv[1], argv[2]}, .address = argv[2]};
     struct change out = {.o = o, .words = {"cluster", "remove", argv[0]}};
     struct roles roles = {};
     uint64_t old_id = strtoull(argv[0], NULL, 10);
-    if (old_id == strtoull(argv[1], NULL, 10))
+    uint64_t new_id = strtoull(argv[1], NULL, 10);
+    if (old_id == new_id)
         return ctl_fail(o, CTL_USAGE, "the new node needs a different id from the old node (%s)",
                         argv[0]);
-    enum ctl_exit code = request_roles(o, old_id, argv + 1, &roles);
+    enum ctl_exit code = request_roles(o, old_id, new_id, &roles);
     if (code != CTL_DONE)
         return code;
     if (roles.old_role == ROLE_NONE && roles.new_role == ROLE_NONE)
@@ -277,8 +267,15 @@ ctl_cluster_replace(const struct options *o, char **argv)
     if (roles.old_role == ROLE_NONE)
         ctl_note(o, "node %s is not listed as a member. Resuming the addition of node %s", argv[0],
                  argv[1]);
-    in.must_complete = add.given[OPTION_STANDBY] = is_standby_replaced(&roles);
+    in.must_complete = is_standby_replaced(&roles);
+    /* An existing standby first gets the address, and then the vote in a request without one. */
+    add.given[OPTION_STANDBY] = in.must_complete || roles.new_role == ROLE_STANDBY;
     code = drive(&in);
+    if (code == CTL_DONE && add.given[OPTION_STANDBY] && !in.must_complete) {
+        add.given[OPTION_STANDBY] = false;
+        in.words[3] = nullptr;
+        code = drive(&in);
+    }
     if (code == CTL_DONE)
         code = drive(&out);
     if (code == CTL_DONE) {

@@ -5,6 +5,7 @@ import { readFileSync, rmSync } from "node:fs";
 import https from "node:https";
 import net from "node:net";
 import { after, before, test } from "node:test";
+import { Api } from "../lib/api.mjs";
 import { Client, until } from "../lib/harness.mjs";
 import { Sites } from "../lib/sites.mjs";
 import { holdfastctl } from "../lib/subscriptions.mjs";
@@ -27,6 +28,16 @@ async function publisher(id) {
   assert.equal((await client.ask(s.cluster.login("publisher"))).status, "Success.");
   return client;
 }
+
+async function restartVoters() {
+  for (const command of ["stop", "start"])
+    await Promise.all(["1", "2", "3"].map((id) => s.cluster.command(command, id)));
+  await until(() => s.json(1, "queue list"));
+}
+
+/** Performs only the first step of adding a voter. */
+const beginAddition = (id, address) =>
+  until(async () => (await s.json(1, `cluster add ${id} ${address} --no-wait`)).state === "proposed");
 
 before(async () => {
   s = await Sites.up({ set: { "drain-secs": 0, "auto-init": "yes" } });
@@ -65,15 +76,29 @@ test("removing an absent standby ends the wait of a voter without data", SLOW, a
 test("a standby keeps its role at a new address, and passes it on", SLOW, async () => {
   const direct = s.address(4).replace("127.0.1.4", "127.0.0.1");
   for (let run = 0; run < 2; run++) {
-    assert.match((await s.ctl(1, `cluster add 4 ${direct}`)).err, /To give it a vote, run 'holdfastctl cluster add 4'/);
-    assert.equal((await s.roles(1))[4], "standby");
-    await s.json(1, "cluster step-down");
+    const { code, err } = await s.ctl(1, `cluster add 4 ${direct}`);
+    assert.match(err, /To give it a vote, run 'holdfastctl cluster add 4'/);
+    assert.deepEqual([code, (await s.roles(1))[4]], [0, "standby"]);
+    if (run === 0) await restartVoters();
   }
+  const api = new Api(s.cluster, 1);
+  await until(async () => (await api.ok("cluster/add", { id: 4, address: s.address(4) })).done);
+  assert.equal((await s.roles(1))[4], "standby");
   await s.invite(5, 1);
   for (let run = 0; run < 2; run++) {
     await s.json(1, `cluster replace 4 5 ${s.address(5)} --yes`);
     assert.deepEqual(await s.roles(1), { 1: "voter", 2: "voter", 3: "voter", 5: "standby" });
   }
+});
+
+test("an interrupted addition of a voter resumes after a restart", SLOW, async () => {
+  await beginAddition(6, s.address(6));
+  await restartVoters();
+  await s.invite(6, 1);
+  await s.json(1, `cluster add 6 ${s.address(6)} --timeout 120`);
+  assert.equal((await s.roles(1))[6], "voter");
+  await s.json(1, "cluster remove 6 --yes");
+  await s.cluster.command("stop", "6");
 });
 
 test("a demoted leader closes its clients, and serves again when it has a vote", SLOW, async () => {
@@ -88,7 +113,8 @@ test("a demoted leader closes its clients, and serves again when it has a vote",
   await again.drop();
 });
 
-test("a replacement finishes through the admin port of the old node", SLOW, async () => {
+test("a replacement corrects an address, and finishes through the admin port of the old node", SLOW, async () => {
+  await beginAddition(6, s.address(4));
   await s.invite(6, 1);
   const replaced = await remote([1], `cluster replace 1 6 ${s.address(6)} --yes`);
   assert.equal(replaced.out, "node 6 is a voter, and node 1 is no longer a member\n", replaced.err);
