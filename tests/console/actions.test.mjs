@@ -32,10 +32,10 @@ async function holdReply(command) {
       if (!url.endsWith(path)) return original(url, options);
       globalThis.fetch = original;
       const response = await original(url, options);
-      const reply = await response.json();
+      const reply = await response.text();
       await released.promise;
       setTimeout(read.resolve);
-      return Object.assign(response, { json: async () => reply });
+      return Object.assign(response, { text: async () => reply });
     };
   }, command);
   return () => page.evaluate(() => globalThis.releaseReply());
