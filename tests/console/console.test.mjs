@@ -864,7 +864,7 @@ describe("the console", () => {
       return document.getElementById("toast").textContent;
     });
     // An earlier test's deletion may still offer its Undo.
-    assert.match(text, /^Done\. new: Full\.( Deleted .*Undo)?$/);
+    assert.match(text, /^Done\. new: Full\.( Earlier: Deleted .*Undo)?$/);
   });
 
   it("counts the lag in a purge, and reports the lag that a paused subscription keeps", async () => {
