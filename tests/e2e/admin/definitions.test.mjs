@@ -298,17 +298,17 @@ test("a changed secret is replaced, and a new key without one cannot log in", as
 });
 
 test("an expired key stays expired unless the file states an expiry", async () => {
-  const keys = { disabled: { allow: "orders:publish", "secret-env": "SHOP_SECRET" } };
+  const keys = { disabled: { allow: "orders:publish", "secret-file": write("disabled-PRIVATE") } };
   await apply({ keys });
   ctl("key set disabled --expires now");
   keys.disabled.allow = "orders:consume";
   const { code, err } = await definitions("apply", write({ keys }));
   assert.equal(code, 0);
   assert.match(err, /keys.disabled: the key stays expired/);
-  assert.ok(!(await logsIn("disabled", "first-PRIVATE")));
+  assert.ok(!(await logsIn("disabled", "disabled-PRIVATE")));
   keys.disabled.expires = "never";
   await apply({ keys });
-  assert.ok(await logsIn("disabled", "first-PRIVATE"));
+  assert.ok(await logsIn("disabled", "disabled-PRIVATE"));
 });
 
 test("diff does not need the variables with the secrets", async () => {
@@ -623,7 +623,7 @@ test("a node of a cluster is not ready while it loads its file, and survives a w
 });
 
 test("a restart does not undo a revocation, but applies a key that has changed in the file", async () => {
-  const key = { allow: "orders:publish", "secret-env": "SHOP_SECRET" };
+  const key = { allow: "orders:publish", "secret-file": write("restart-PRIVATE") };
   const keys = { boss: { allow: "*:admin" }, deleted: key, rotated: key };
   const restart = async () => {
     await cluster.command("stop", "2");
@@ -641,12 +641,13 @@ test("a restart does not undo a revocation, but applies a key that has changed i
   await restart();
   assert.ok(await logsIn("renewed", "new-PRIVATE"));
   assert.ok(await logsIn("rotated", secret));
-  assert.ok(!(await logsIn("deleted", "first-PRIVATE")));
+  assert.ok(!(await logsIn("deleted", "restart-PRIVATE")));
 });
 
 test("a node with a new disk undoes no revocation, also of a key that was applied by hand", async () => {
-  const key = { allow: "*:publish", "secret-file": write("old-PRIVATE") };
+  const key = { allow: "*:publish", "secret-file": write("disk-PRIVATE") };
   const keys = { lost: key, changed: key, narrowed: key, intact: key };
+  const later = { ...key, "secret-file": write("later-PRIVATE") };
   const node = cluster.info.nodes[1];
   await apply({ keys });
   await until(() => ctl("key create adopted --allow *:publish"));
@@ -659,7 +660,7 @@ test("a node with a new disk undoes no revocation, also of a key that was applie
   const revoked = (await exported()).keys;
 
   await cluster.command("stop", "2");
-  writeFileSync(startupFile, JSON.stringify({ keys: { ...keys, later: key }, queues: { added: {} } }));
+  writeFileSync(startupFile, JSON.stringify({ keys: { ...keys, later }, queues: { added: {} } }));
   rmSync(join(node.dir, "data"), { recursive: true });
   await ok(run(tool, ["data", "init", "--config", join(node.dir, "holdfast.conf")]));
   const logged = cluster.run("logs", "2").length;
@@ -673,7 +674,7 @@ test("a node with a new disk undoes no revocation, also of a key that was applie
 
   await refused({ keys }, [/keys.lost: .*has been revoked/, /keys.changed: .*has been revoked/]);
   await apply({ keys }, "--reinstate", "lost,changed");
-  assert.ok(await logsIn("lost", "old-PRIVATE"));
+  assert.ok(await logsIn("lost", "disk-PRIVATE"));
 });
 
 test("apply brings back a revoked secret only for a key that --reinstate names", async () => {
@@ -683,15 +684,15 @@ test("apply brings back a revoked secret only for a key that --reinstate names",
     dropped: () => ctl("key delete dropped --yes"),
     replaced: () => apply(file("replaced", "b-PRIVATE")),
   })) {
-    const first = file(id, "a-PRIVATE");
+    const first = file(id, `${id}-PRIVATE`);
     await apply(first);
     await revoke();
     const error = new RegExp(`keys.${id}: the file's secret has been revoked: .*--reinstate ${id}\n`);
     await refused(first, error, "--force", "--reinstate", "another");
     assert.equal((await definitions("diff", write(first))).code, 7);
-    assert.ok(!(await logsIn(id, "a-PRIVATE")));
+    assert.ok(!(await logsIn(id, `${id}-PRIVATE`)));
     await apply(first, "--reinstate", id);
-    assert.ok(await logsIn(id, "a-PRIVATE"));
+    assert.ok(await logsIn(id, `${id}-PRIVATE`));
     assert.equal(await apply(first), "no changes\n");
   }
 });
@@ -704,14 +705,14 @@ function startWith(id, secret, definition, ...args) {
 
 test("a start applies a reverted definition, but no revoked secret", async () => {
   const start = (allow, secret) => startWith("rolled", secret, { allow });
-  assert.match(await start("orders:publish", "a-PRIVATE"), /create key rolled/);
-  assert.match(await start("*:admin", "a-PRIVATE"), /change key rolled/);
-  assert.match(await start("orders:publish", "a-PRIVATE"), /change key rolled/);
+  assert.match(await start("orders:publish", "rolled-a-PRIVATE"), /create key rolled/);
+  assert.match(await start("*:admin", "rolled-a-PRIVATE"), /change key rolled/);
+  assert.match(await start("orders:publish", "rolled-a-PRIVATE"), /change key rolled/);
   assert.equal((await exported()).keys.rolled.allow, "orders:publish");
-  assert.match(await start("orders:publish", "b-PRIVATE"), /change key rolled/);
-  assert.match(await start("c:publish", "a-PRIVATE"), /^skip key rolled: .*secret has been revoked/);
-  assert.equal(await start("orders:publish", "b-PRIVATE"), "no changes\n");
-  assert.ok(await logsIn("rolled", "b-PRIVATE"));
+  assert.match(await start("orders:publish", "rolled-b-PRIVATE"), /change key rolled/);
+  assert.match(await start("c:publish", "rolled-a-PRIVATE"), /^skip key rolled: .*secret has been revoked/);
+  assert.equal(await start("orders:publish", "rolled-b-PRIVATE"), "no changes\n");
+  assert.ok(await logsIn("rolled", "rolled-b-PRIVATE"));
 });
 
 test("a start brings back no revoked secret that no file has supplied before", async () => {
@@ -724,35 +725,35 @@ test("a start brings back no revoked secret that no file has supplied before", a
 
 test("a start revives an expired key only with a new secret", async () => {
   const start = (allow, secret) => startWith("ended", secret, { allow, expires: "2300-01-01" });
-  await start("a:publish", "a-PRIVATE");
+  await start("a:publish", "ended-a-PRIVATE");
   ctl("key set ended --expires now");
-  assert.match(await start("b:publish", "a-PRIVATE"), /^skip key ended: .*has expired/);
+  assert.match(await start("b:publish", "ended-a-PRIVATE"), /^skip key ended: .*has expired/);
   assert.ok(ctl("key show ended").expired);
-  assert.match(await start("b:publish", "b-PRIVATE"), /change key ended/);
-  assert.ok(await logsIn("ended", "b-PRIVATE"));
+  assert.match(await start("b:publish", "ended-b-PRIVATE"), /change key ended/);
+  assert.ok(await logsIn("ended", "ended-b-PRIVATE"));
 });
 
 test("a start extends a key that has expired as its file said", async () => {
-  await startWith("timed", "a-PRIVATE", { allow: "a:publish", expires: "2020-01-01" });
+  await startWith("timed", "timed-a-PRIVATE", { allow: "a:publish", expires: "2020-01-01" });
   assert.ok(ctl("key show timed").expired);
-  await startWith("timed", "a-PRIVATE", { allow: "a:publish", expires: "2300-01-01" });
-  assert.ok(await logsIn("timed", "a-PRIVATE"));
+  await startWith("timed", "timed-a-PRIVATE", { allow: "a:publish", expires: "2300-01-01" });
+  assert.ok(await logsIn("timed", "timed-a-PRIVATE"));
 });
 
 test("a new secret in the file keeps a restriction and an expiry", async () => {
   const start = (secret) => startWith("kept", secret, { allow: "*:publish", expires: "2300-01-01" });
-  await start("a-PRIVATE");
+  await start("kept-a-PRIVATE");
   ctl("key set kept --allow a:publish");
-  await start("b-PRIVATE");
+  await start("kept-b-PRIVATE");
   assert.equal((await exported()).keys.kept.allow, "a:publish");
-  assert.ok(await logsIn("kept", "b-PRIVATE"));
+  assert.ok(await logsIn("kept", "kept-b-PRIVATE"));
   ctl("key set kept --expires now");
-  await start("c-PRIVATE");
+  await start("kept-c-PRIVATE");
   assert.ok(ctl("key show kept").expired);
 });
 
 test("a restriction survives a rotation and a start, which lists the key with --json", async () => {
-  await startWith("limited", "a-PRIVATE", { allow: "*:publish" });
+  await startWith("limited", "limited-a-PRIVATE", { allow: "*:publish" });
   ctl("key set limited --allow a:publish");
   const { secret } = ctl("key rotate limited --yes");
   const { changes, skipped } = JSON.parse(await startWith("limited", secret, { allow: "*:publish" }, "--json"));
@@ -780,8 +781,8 @@ test("a restored node keeps the backup's revocations, and applies a secret that 
   await ok(run(tool, ["--socket", socket, "backup", bare, "--no-secrets"]));
   const hasDigest = (backup, text) =>
     readFileSync(backup).includes(createHash("sha256").update(text).digest().subarray(0, 8));
-  assert.ok(hasDigest(whole, "leaked\0leaked-PRIVATE"));
-  for (const text of ["leaked\0leaked-PRIVATE", "renewed\0old-PRIVATE"]) assert.ok(!hasDigest(bare, text));
+  assert.ok(hasDigest(whole, "\0leaked-PRIVATE"));
+  for (const text of ["\0leaked-PRIVATE", "\0old-PRIVATE"]) assert.ok(!hasDigest(bare, text));
 
   await single.command("stop", "1");
   writeFileSync(file, JSON.stringify({ keys: { leaked: key("leaked-PRIVATE"), renewed: key("new-PRIVATE") } }));

@@ -223,7 +223,6 @@ test("a file from RabbitMQ adds what is supported, and lists the rest", async ()
     "binding 'lost' -> 'q' with key ''",
     "exchange 'hash'",
     "global parameter 'cluster_tags'",
-    "permission 'guest'",
     "queue 'a\nb'",
     "queue 's'",
     "user 'guest'",
