@@ -82,7 +82,7 @@ it("returns what was sent meanwhile, and shows what a queue that was declared ag
     showToast("");
     showToast("Node 1 is now the leader.");
   });
-  await tab.sees(/Node 1 is now the leader\. ?Deleted \S*busy\. ?Undo/);
+  await tab.sees(/Node 1 is now the leader\. ?Earlier: Deleted \S*busy\. ?Undo/);
   await publish(channel, "", "busy", "meanwhile", PERSISTENT);
   await channel.assertQueue("busy");
   await tab.click("Undo");
