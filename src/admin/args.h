@@ -85,6 +85,8 @@ struct value_text {
 
 /* Formats milliseconds since 1970 as "2026-11-30T12:00:00.123Z". */
 struct value_text command_time(uint64_t ms);
+/* Formats the id of this cluster. It stays the same after `cluster recover`. */
+struct value_text command_cluster_id(const struct command *command);
 /* Formats a UUID. */
 struct value_text command_id(const struct uuid *id);
 

@@ -6,6 +6,7 @@
 #define HF_ADMIN_DISPATCH_H
 
 #include "admin/socket.h"
+#include "admin/upload.h"
 
 struct dispatcher {
     struct node *node;
@@ -16,6 +17,7 @@ struct dispatcher {
     struct list scanning;    /* Commands whose scan must be repeated. */
     struct list forwarded;   /* Commands that another node is running. */
     uint64_t next_id;
+    struct uploads uploads;
 };
 
 /* Initializes a dispatcher with no pending commands. */

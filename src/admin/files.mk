@@ -14,7 +14,8 @@ src_admin_libadmin_a_SOURCES = \
 	src/admin/registry.c src/admin/registry.h \
 	src/admin/sign_in.c src/admin/sign_in.h \
 	src/admin/socket.c src/admin/socket.h \
-	src/admin/stream.c src/admin/stream.h
+	src/admin/stream.c src/admin/stream.h \
+	src/admin/upload.c src/admin/upload.h
 nodist_src_admin_libadmin_a_SOURCES = src/admin/embedded.c
 
 embedded_files = src/admin/openapi_shared.json $(console_files)

@@ -113,6 +113,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/operator/import_position.c src/broker/operator/import_position.h \
 	src/broker/operator/match.c src/broker/operator/match.h \
 	src/broker/operator/metadata.c src/broker/operator/metadata.h \
+	src/broker/operator/migrate.c src/broker/operator/migrate.h \
 	src/broker/operator/operate.c src/broker/operator/operate.h \
 	src/broker/operator/stats.c src/broker/operator/stats.h \
 	src/broker/operator/stats_query.c src/broker/operator/stats_query.h \

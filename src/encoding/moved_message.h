@@ -5,11 +5,24 @@
  *   u8        `attribute_count`
  *   u32       for each slice of struct moved_message in its order: the size, followed by the bytes
  *
+ * The data of `migrate write` and of `migrate check` has these fields. A block is a u32 size followed by
+ * that many bytes.
+ *
+ *   block     the virtual host, such as "/", or nothing for the queues of SQS
+ *   16 bytes  only in a write: the random id of the tool's invocation
+ *   the rest  in a check: a block with the name of each queue. In a write, for each message: a u64
+ *             number that increases within the invocation, a block with its queue, and the message.
+ *
  * Any thread. */
 #ifndef HF_ENCODING_MOVED_MESSAGE_H
 #define HF_ENCODING_MOVED_MESSAGE_H
 
 #include "base/bytes.h"
+
+#define MOVED_REQUEST_ITEMS 1000 /* The most messages or names that one request handles. */
+
+/* In a check, the name of a delayed exchange has this prefix. */
+#define MOVED_EXCHANGE_PREFIX "exchange:"
 
 enum moved_kind {
     MOVED_AMQP = 1,

@@ -84,12 +84,9 @@ reply(struct command *command,
       const struct fence_group *group,
       bool has_keys)
 {
-    struct uuid cluster = {{0}};
     const char *phase = q == NULL ? "absent" : fence_phase_name(q->fence.phase);
-    /* The branch is omitted, so that a move can continue after `cluster recover`. */
-    put_u64(cluster.b, replica_history_id(command->node->replica).founding);
     struct json_writer w = command_begin_json(command);
-    json_put_string(&w, "cluster", command_id(&cluster).text);
+    json_put_string(&w, "cluster", command_cluster_id(command).text);
     json_put_string(&w, "phase", phase);
     if (q != NULL && q->fence.phase != FENCE_NONE) {
         json_put_string(&w, "move", command_id(&q->fence.move).text);

@@ -47,6 +47,8 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/management/walk.c src/admin/commands/management/walk.h \
 	src/admin/commands/members.c \
 	src/admin/commands/messages/msg.c src/admin/commands/messages/msg.h \
+	src/admin/commands/migrate.c \
+	src/admin/commands/migrate_message.c src/admin/commands/migrate_message.h \
 	src/admin/commands/policy.c src/admin/commands/policy.h \
 	src/admin/commands/queue.c \
 	src/admin/commands/queue_request.c \

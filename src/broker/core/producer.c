@@ -265,6 +265,26 @@ producer_complete_sequence(const struct broker *b,
         sequence->forgotten = MAX(sequence->forgotten, producer_window_at(p, 0)->seq);
 }
 
+enum failure
+producer_use_without_client(struct broker *b, struct leader_queue *lq, const struct uuid *id)
+{
+    const uint64_t account = lq->queue->tenant->account;
+    struct producer *p = producer_find(lq->queue, uuid7_sequence(id));
+    if (p == NULL && !memory_pool_allows(b, ACCOUNT_PRODUCERS, account, PRODUCER_COST_BYTES))
+        return FAILURE_NO_MEMORY;
+    if (p == NULL) {
+        p = set(b, lq, &(struct record_producer){*id, 1, b->clock.time_ms, .account = account},
+                true);
+        if (lq->queue->producers.count == 1)
+            schedule_expiry(b, lq);
+    }
+    if (list_is_linked(&p->in_idle))
+        list_remove(&p->in_idle);
+    if (p->client == NULL)
+        make_idle(lq, p, b->clock.time_ms);
+    return FAILURE_NONE;
+}
+
 /* --- Clients --- */
 
 /* Returns the producer that the login resumes, or NULL. The number in an id is

@@ -48,6 +48,12 @@ bool producer_reattach(struct client *c, const struct login_token *token);
 /* Makes the client's producer idle. c->producer must not be NULL. */
 void producer_detach(struct broker *b, struct client *c);
 
+/* Creates the producer `id` for a publisher without a login, or restarts its idle time. Returns
+ * FAILURE_NO_MEMORY if the queue's tenant may have no further producer. */
+enum failure producer_use_without_client(struct broker *b,
+                                         struct leader_queue *lq,
+                                         const struct uuid *id) MUST_USE;
+
 /* Stores the number of the client's producer in the `sequence` of a new publish.
  *
  * If the client's tenant has used its share of the memory for in-flight windows

@@ -129,12 +129,13 @@ required_batch_for_id(struct broker *b, const struct uuid *id)
     return b->volatile_batch;
 }
 
-struct uuid
-publish_message(struct broker *b,
-                struct leader_queue *lq,
-                const struct tenant *tenant,
-                struct publish_fields *publish,
-                uint64_t *ret_required_batch)
+static inline struct uuid
+add_message(struct broker *b,
+            struct leader_queue *lq,
+            const struct tenant *tenant,
+            struct publish_fields *publish,
+            uint64_t dead_source,
+            uint64_t *ret_required_batch)
 {
     struct queue *q = lq->queue;
     struct blob *body = publish->body;
@@ -157,6 +158,7 @@ publish_message(struct broker *b,
     record_publish_set_attributes(
         &record, f->attributes_kind,
         slice_of(body->data + body_size + f->key_size, f->attributes_size));
+    record.dead_source = dead_source;
     if (f->job_size > 0) {
         record.job = publish_job_id(publish);
         record.fields.job_size = f->job_size;
@@ -195,6 +197,26 @@ publish_message(struct broker *b,
     }
     delay_message_waits(b, lq, m);
     return record.id;
+}
+
+struct uuid
+publish_message(struct broker *b,
+                struct leader_queue *lq,
+                const struct tenant *tenant,
+                struct publish_fields *publish,
+                uint64_t *ret_required_batch)
+{
+    return add_message(b, lq, tenant, publish, 0, ret_required_batch);
+}
+
+void
+publish_moved(struct broker *b,
+              struct leader_queue *lq,
+              struct publish_fields *publish,
+              uint64_t dead_source)
+{
+    uint64_t required_batch;
+    (void)add_message(b, lq, lq->queue->tenant, publish, dead_source, &required_batch);
 }
 
 void

@@ -34,6 +34,12 @@ struct uuid publish_message(struct broker *b,
                             const struct tenant *tenant,
                             struct publish_fields *publish,
                             uint64_t *ret_required_batch);
+/* Works like publish_message() for a message of another broker, which is charged to the tenant of its
+ * queue. dead_source is the number of the queue of which it is a dead letter, or 0. */
+void publish_moved(struct broker *b,
+                   struct leader_queue *lq,
+                   struct publish_fields *publish,
+                   uint64_t dead_source);
 /* Dispatches the messages that were published to a queue or topic. */
 void publish_dispatch(struct broker *b, struct leader_queue *lq);
 /* Publishes a message that has passed publish_check(), replies and dispatches. A

@@ -170,9 +170,36 @@ explain_status(const struct options *o,
                         "%s refuses the user '%s': check the password, and that the user has the "
                         "tag management and access to the virtual host",
                         url, b->user);
-    return ctl_fail(o, status == 404 ? CTL_NOT_FOUND : CTL_FAILED,
+    return ctl_fail(o,
+                    status == 404   ? CTL_NOT_FOUND
+                    : status >= 500 ? CTL_UNREACHABLE
+                                    : CTL_FAILED,
                     "%s replies with HTTP status %ld: check the virtual host and --management", url,
                     status);
+}
+
+/* Makes a transfer connect to the host of `text`, but ask for `name` and verify it. Returns a list that
+ * must outlive the transfer. */
+static struct curl_slist *
+expect_name(CURL *curl, const char *text, const char *name)
+{
+    char host[FOREIGN_TEXT_BYTES], rule[FOREIGN_TEXT_BYTES + 3];
+    char *renamed = NULL;
+    struct curl_slist *route = NULL;
+    CURLU *url = curl_url();
+    if (curl_url_set(url, CURLUPART_URL, text, 0) == CURLUE_OK &&
+        copy_part(url, CURLUPART_HOST, 0, host) &&
+        curl_url_set(url, CURLUPART_HOST, name, 0) == CURLUE_OK &&
+        curl_url_get(url, CURLUPART_URL, &renamed, 0) == CURLUE_OK) {
+        (void)snprintf(rule, sizeof rule, "::%s:", host);
+        route = curl_slist_append(NULL, rule);
+        assert(route != NULL);
+        (void)curl_easy_setopt(curl, CURLOPT_CONNECT_TO, route);
+        (void)curl_easy_setopt(curl, CURLOPT_URL, renamed);
+    }
+    curl_free(renamed);
+    curl_url_cleanup(url);
+    return route;
 }
 
 enum ctl_exit
@@ -187,6 +214,8 @@ foreign_broker_get(const struct options *o,
     bytes_clear(body);
     bytes_printf(&url, "%s%s%c", b->management, path, 0);
     CURL *curl = outgoing_new_transfer(&(struct outgoing){.url = (char *)url.data, .ca = b->ca});
+    struct curl_slist *route =
+        b->tls_name != NULL ? expect_name(curl, (char *)url.data, b->tls_name) : NULL;
     (void)curl_easy_setopt(curl, CURLOPT_USERNAME, b->user);
     (void)curl_easy_setopt(curl, CURLOPT_PASSWORD, b->password);
     (void)curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, body_cb);
@@ -195,6 +224,7 @@ foreign_broker_get(const struct options *o,
     const CURLcode result = curl_easy_perform(curl);
     (void)curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
     curl_easy_cleanup(curl);
+    curl_slist_free_all(route);
     enum ctl_exit code = CTL_DONE;
     if (result != CURLE_OK)
         code = ctl_fail(o, CTL_UNREACHABLE, "cannot read the management API at %s: %s. %s",

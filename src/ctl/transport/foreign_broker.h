@@ -18,6 +18,7 @@ struct foreign_broker {
     bool has_tls;
     const char *ca; /* A borrowed file name that replaces the system's CAs, or NULL. */
     char host[FOREIGN_TEXT_BYTES]; /* An IPv6 address has no brackets. */
+    const char *tls_name; /* A borrowed name that the certificate has instead of `host`, or NULL. */
     uint16_t port;
     char url[FOREIGN_URL_BYTES]; /* SCHEME://HOST[:PORT], which messages may show. */
     /* RabbitMQ's user and password, or the id and secret of an AWS access key. */

@@ -31,6 +31,9 @@ bool amqp091_message_delay(struct slice headers,
                            uint64_t wall_ms,
                            struct publish_fields *publish) MUST_USE;
 
+/* Appends the routing keys in the array of a header CC or BCC, in the form of amqp091_block.cc. */
+void amqp091_message_put_keys(struct bytes *out, struct slice array);
+
 /* A stored message in the form in which a consumer receives it. */
 struct amqp091_message {
     struct amqp091_block block;

@@ -6,9 +6,6 @@
 
 #include <assert.h>
 
-/* The properties must fit in one content header frame, together with x-delivery-count. */
-#define BLOCK_MAX_BYTES 131000
-
 /* The values of `reason` in x-death. */
 static const char *const REASONS[DEAD_REASONS] = {
     [DEAD_NACK] = AMQP091_REJECTED,
@@ -16,6 +13,15 @@ static const char *const REASONS[DEAD_REASONS] = {
     [DEAD_EXPIRED] = "expired",
     [DEAD_MAX_LENGTH] = "maxlen",
 };
+
+uint8_t
+forwarding_parse_reason(struct slice text)
+{
+    for (uint8_t reason = DEAD_NACK; reason < DEAD_REASONS; reason++)
+        if (REASONS[reason] != NULL && slice_equal_text(text, REASONS[reason]))
+            return reason;
+    return DEAD_NACK;
+}
 
 static struct slice
 key_of(const struct forwarding *f)
@@ -98,7 +104,7 @@ convert(const struct forwarding *f,
     p.values[AMQP091_PROPERTY_EXPIRATION] = (struct slice){0};
     amqp091_block_put(&block, address);
     amqp091_properties_put(&block, &p, (struct slice){0});
-    is_whole &= block.size - address->cc.size - address->bcc.size <= BLOCK_MAX_BYTES;
+    is_whole &= block.size - address->cc.size - address->bcc.size <= FORWARDING_BLOCK_MAX_BYTES;
     *fields = inherited_fields(f->fields);
     fields->type = content.type == BODY_BINARY ? BODY_RAW_BINARY : BODY_RAW_TEXT;
     fields->attributes_kind = ATTRIBUTES_AMQP091;
@@ -174,7 +180,7 @@ put_released_block(struct bytes *out, struct slice stored, uint32_t delay_ms)
     amqp091_block_put(out, &address);
     amqp091_properties_put(out, &p, slice_of(header.data, header.size));
     bytes_fini(&header);
-    return out->size - address.cc.size - address.bcc.size <= BLOCK_MAX_BYTES;
+    return out->size - address.cc.size - address.bcc.size <= FORWARDING_BLOCK_MAX_BYTES;
 }
 
 enum status

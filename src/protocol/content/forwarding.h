@@ -10,6 +10,9 @@
 #include "encoding/amqp091_death.h"
 #include "rpc/rpc.h"
 
+/* The properties must fit in one content header frame, together with x-delivery-count. */
+#define FORWARDING_BLOCK_MAX_BYTES 131000
+
 /* Everything is borrowed. */
 struct forwarding {
     const struct uuid *id;
@@ -28,6 +31,8 @@ struct forwarding {
     size_t history_bytes; /* The size of the headers that forwarding has added. */
 };
 
+/* Returns the enum dead_reason for a `reason` of x-death. An unknown one counts as a rejection. */
+uint8_t forwarding_parse_reason(struct slice text);
 /* Returns the message's routing key. For a message without one, that is the name of its queue. */
 struct slice forwarding_routing_key(const struct forwarding *f);
 /* Returns true if the new message will have more than one routing key. */

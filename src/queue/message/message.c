@@ -53,6 +53,7 @@ queue_publish(struct state *s,
         .ready_ms = message_fields_ready_ms(&m->fields),
     };
     position_enter(&position, &m->fields, q);
+    position.delivery.source_queue = publish->dead_source;
     message_move(s, m, &position, NULL);
     /* A subscription's copy stores no deduplication id or sequence number, because the
      * topic already has them. */

@@ -29,6 +29,8 @@
 /* The producer and the sequence number, which only log records contain. */
 #define LATE_PRODUCER   132
 #define LATE_JOB        133
+#define LATE_SOURCE     134 /* The dead-letter source, which only log records contain. */
+#define SOURCE_SINCE    3
 
 #define QUORUM_RANK_MAX 31 /* The highest priority of a quorum queue in RabbitMQ 4.3. */
 
@@ -48,6 +50,7 @@ struct late_blocks {
     struct slice location;
     struct slice producer;
     struct slice job;
+    struct slice source;
 };
 
 #define IS_WRITTEN(f, name) ((f)->name != message_fields_default().name)
@@ -125,6 +128,8 @@ get_block(struct reader *r, uint8_t number, uint64_t size, struct late_blocks *b
         blocks->producer = block;
     else if (number == LATE_JOB)
         blocks->job = block;
+    else if (number == LATE_SOURCE)
+        blocks->source = block;
     else
         return ST_VERSION;
     return ST_OK;
@@ -264,6 +269,15 @@ put_producer(struct bytes *out, const struct producer_sequence *sequence)
     put_block(out, LATE_PRODUCER, slice_of(block, sizeof block));
 }
 
+static void
+put_source(struct bytes *out, uint64_t queue)
+{
+    uint8_t block[sizeof queue];
+    (void)format_puts(out, SOURCE_SINCE, true);
+    put_u64(block, queue);
+    put_block(out, LATE_SOURCE, slice_of(block, sizeof block));
+}
+
 /* Decodes a block that is not empty. Returns false if it is invalid. */
 static bool
 get_producer(struct slice block, struct producer_sequence *ret_sequence)
@@ -286,6 +300,7 @@ record_publish_set_body(struct record_publish *publish, struct slice key, struct
     publish->job = publish->dedup = publish->envelope = slice_of(NULL, 0);
     publish->location.is_archived = false;
     publish->producer.seq = 0;
+    publish->dead_source = 0;
     publish->fields.envelope_size = 0;
     publish->fields.job_size = 0;
     record_publish_set_attributes(publish, 0, slice_of(NULL, 0));
@@ -317,6 +332,7 @@ record_publish_put(struct bytes *out, size_t fields_at, const struct record_publ
                                  .envelope = publish->envelope,
                                  .job = publish->job};
     bool has_producer = publish->producer.seq != 0;
+    bool has_source = publish->dead_source != 0;
     if (publish->location.is_archived) {
         put_u64(location, publish->location.segment);
         put_u32(location + 8, publish->location.offset);
@@ -330,7 +346,7 @@ record_publish_put(struct bytes *out, size_t fields_at, const struct record_publ
     fixed[36] = f->type;
     fixed[37] = f->durability;
     fixed[38] = f->key_size;
-    fixed[39] = (uint8_t)(count_late(f) + count_blocks(&blocks) + has_producer);
+    fixed[39] = (uint8_t)(count_late(f) + count_blocks(&blocks) + has_producer + has_source);
     put_u32(fixed + 40, f->body_size);
     put_u32(fixed + 44, f->body_crc);
     size_t crc_at = out->size;
@@ -342,6 +358,8 @@ record_publish_put(struct bytes *out, size_t fields_at, const struct record_publ
     if (has_producer)
         put_producer(out, &publish->producer);
     put_block(out, LATE_JOB, publish->job);
+    if (has_source)
+        put_source(out, publish->dead_source);
     bytes_put_slice(out, publish->key);
     size_t after_at = crc_at + sizeof crc;
     put_u32(out->data + crc_at, crc32c(crc, out->data + after_at, out->size - after_at));
@@ -380,6 +398,10 @@ record_publish_get(struct reader *r, const uint8_t *fields, struct record_publis
     }
     ret_publish->producer.seq = 0;
     if (blocks.producer.size > 0 && !get_producer(blocks.producer, &ret_publish->producer))
+        status = ST_CORRUPT;
+    ret_publish->dead_source =
+        blocks.source.size == sizeof(uint64_t) ? get_u64(blocks.source.data) : 0;
+    if (blocks.source.size > 0 && ret_publish->dead_source == 0)
         status = ST_CORRUPT;
     ret_publish->key = read_slice(r, f->key_size);
     crc = r->bad ? 0 : crc32c(crc, rest, (size_t)(r->at - rest));
@@ -480,7 +502,8 @@ snapshot_message_get(struct reader *r,
     ret_rest->body_and_key = read_slice(r, reader_left(r));
     m->is_damaged = is_damaged != 0;
     if (r->bad || is_damaged > 1 || blocks.dedup.size > 0 || blocks.location.size > 0 ||
-        blocks.producer.size > 0 || f->key_size > ret_rest->body_and_key.size)
+        blocks.producer.size > 0 || blocks.source.size > 0 ||
+        f->key_size > ret_rest->body_and_key.size)
         return ST_CORRUPT;
     f->body_size = (uint32_t)ret_rest->body_and_key.size - f->key_size;
     bool is_valid = message_fields_are_valid(f) && f->durability > 0 &&

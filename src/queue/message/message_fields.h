@@ -216,13 +216,17 @@ struct record_publish {
     struct slice envelope; /* Empty unless this is a topic message. */
     struct archive_location location;
     struct producer_sequence producer;
+    /* The number of the queue of which the message was a dead letter in another broker, or 0. Since
+     * format version 3. */
+    uint64_t dead_source;
     /* The entire encoded record, starting at its type byte. The decoder sets this
      * field. */
     struct slice encoded;
 };
 
 /* Sets the message key and body with their sizes and the body's CRC. Clears the
- * attributes, job id, deduplication id, envelope, archive location and sequence number. */
+ * attributes, job id, deduplication id, envelope, archive location, sequence number and
+ * dead-letter source. */
 void record_publish_set_body(struct record_publish *publish, struct slice key, struct slice body);
 
 /* Sets the attributes of a publish, and records their size and their encoding `kind`

@@ -96,6 +96,8 @@ record_publish_is_valid(const struct record_publish *publish)
            f->key_size == publish->key.size && f->attributes_size == publish->attributes.size &&
            f->job_size == publish->job.size && publish->dedup.size <= DEDUP_BYTES &&
            (publish->producer.seq == 0 || producer_sequence_is_valid(&publish->producer, f)) &&
+           publish->dead_source < QUEUE_NUMBER_LIMIT &&
+           (publish->dead_source == 0 || publish->envelope.size + publish->job.size == 0) &&
            (publish->envelope.size > 0 || !publish->location.is_archived) &&
            record_envelope_is_valid(publish->envelope, f) &&
            (publish->envelope.size == 0 || is_original(publish));

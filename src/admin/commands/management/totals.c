@@ -126,6 +126,7 @@ view_overview(struct view *v)
     json_put_string(&v->w, "rabbitmq_version", version_text());
     json_put_string(&v->w, "management_version", version_text());
     json_put_string(&v->w, "cluster_name", v->command->node->config->cluster_name);
+    json_put_string(&v->w, "cluster_id", command_cluster_id(v->command).text);
     view_put_node_name(v, "node", cluster->node);
     if (view_may_see_cluster(v))
         view_put_listeners(v);

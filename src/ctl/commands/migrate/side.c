@@ -2,6 +2,8 @@
 #include "ctl/commands/migrate/side.h"
 
 #include "base/mem.h"
+#include "base/text/printable.h"
+#include "encoding/amqp091_block.h"
 
 #include <assert.h>
 #include <string.h>
@@ -29,6 +31,23 @@ migrate_queues_get(struct migrate_queues *queues, const char *name)
     return queues->items[at] = q;
 }
 
+struct migrate_queues
+migrate_queues_select(const struct migrate_queues *queues,
+                      bool (*keeps_cb)(const struct migrate_queue *q))
+{
+    struct migrate_queues kept = {.items = mem_calloc(queues->count + 1, sizeof *kept.items)};
+    for (size_t i = 0; i < queues->count; i++)
+        if (keeps_cb(queues->items[i]))
+            kept.items[kept.count++] = queues->items[i];
+    return kept;
+}
+
+bool
+migrate_queue_may_delay(const struct migrate_queue *q)
+{
+    return q->has_dead_letter_exchange && !q->has_target_consumer && !q->is_named;
+}
+
 void
 migrate_queues_fini(struct migrate_queues *queues)
 {
@@ -54,7 +73,8 @@ migrate_batch_add(struct migrate_batch *batch,
 {
     assert(batch->count < MIGRATE_UNACKED_MAX);
     struct migrate_item *item = &batch->items[batch->count++];
-    *item = (struct migrate_item){.queue = q, .offset = batch->data.size};
+    *item =
+        (struct migrate_item){.queue = q, .offset = batch->data.size, .body_bytes = m->body.size};
     moved_message_put(&batch->data, m);
     return item;
 }
@@ -63,9 +83,62 @@ struct moved_message
 migrate_batch_message(const struct migrate_batch *batch, size_t i)
 {
     struct moved_message m;
-    const struct slice all = slice_of(batch->data.data, batch->data.size);
-    struct reader r = reader_of(slice_after(all, batch->items[i].offset));
+    struct reader r = reader_of(migrate_batch_encoded(batch, i));
     const bool is_valid = moved_message_read(&r, &m);
     assert(is_valid);
     return m;
+}
+
+struct slice
+migrate_batch_encoded(const struct migrate_batch *batch, size_t i)
+{
+    const size_t end = i + 1 < batch->count ? batch->items[i + 1].offset : batch->data.size;
+    return slice_of(batch->data.data + batch->items[i].offset, end - batch->items[i].offset);
+}
+
+void
+migrate_batch_refuse(const struct options *o,
+                     struct migrate_batch *batch,
+                     size_t i,
+                     const char *reason)
+{
+    const struct moved_message m = migrate_batch_message(batch, i);
+    const bool was_silenced = o->state->is_silenced;
+    struct amqp091_properties p;
+    struct bytes name = {};
+    (void)amqp091_properties_read(m.properties, &p);
+    const struct slice id =
+        m.kind == MOVED_SQS ? m.publisher_id : p.values[AMQP091_PROPERTY_MESSAGE_ID];
+    bytes_put_text(&name, id.size > 0 ? "id '" : "routing key '");
+    printable_put_inline(&name, id.size > 0 ? id : m.routing_key);
+    bytes_put_text(&name, "' stays in the source's queue '");
+    printable_put_inline(&name, slice_from_text(batch->items[i].queue->name));
+    batch->items[i].outcome = ITEM_REFUSED;
+    o->state->is_silenced = false;
+    ctl_note(o, "the message of %llu bytes with the %.*s': %s",
+             (unsigned long long)batch->items[i].body_bytes, (int)name.size,
+             (const char *)name.data, reason);
+    o->state->is_silenced = was_silenced;
+    bytes_fini(&name);
+}
+
+void
+migrate_batch_take(struct migrate_batch *batch, struct migrate_batch *from)
+{
+    assert(batch->count + from->count <= MIGRATE_UNACKED_MAX);
+    for (size_t i = 0; i < from->count; i++) {
+        batch->items[batch->count] = from->items[i];
+        batch->items[batch->count++].offset += batch->data.size;
+    }
+    bytes_put(&batch->data, from->data.data, from->data.size);
+    from->count = 0;
+    bytes_fini(&from->data);
+}
+
+void
+migrate_batch_clear(struct migrate_batch *batch)
+{
+    batch->first_number += batch->count;
+    batch->count = 0;
+    bytes_clear(&batch->data);
 }

@@ -13,6 +13,9 @@
 #include "encoding/moved_message.h"
 
 #define MIGRATE_UNACKED_MAX 1000 /* The most messages that a source may have sent without an ack. */
+#define MIGRATE_BATCH_MESSAGES (MIGRATE_UNACKED_MAX / 2) /* A batch is sent from this length on. */
+#define MIGRATE_TURN_MESSAGES                                                                      \
+    50000 /* The most messages of one queue before the others have a turn. */
 #define MIGRATE_BATCH_BYTES (16u << 20) /* A batch takes no further message from this size on. */
 
 /* Decides when the messages of a queue are copied. */
@@ -33,8 +36,10 @@ struct migrate_queue {
     uint64_t ready;   /* The messages that it would deliver now. */
     uint64_t pending; /* The delayed messages, and those that other consumers have. */
     bool has_dead_letter_exchange;
-    bool has_ttl;
-    void *source_data; /* NULL or memory from mem_alloc(), which the loop frees. */
+    bool has_ttl;              /* True if an argument or a policy sets a time to live. */
+    bool has_expiring_message; /* True if its first message had a time to live. */
+    uint64_t dead;             /* For this cluster, the dead letters that no consumer receives. */
+    void *source_data;         /* NULL or memory from mem_alloc(), which the loop frees. */
     /* Set by the target: */
     bool is_missing;
     bool has_target_consumer;
@@ -44,6 +49,7 @@ struct migrate_queue {
     /* Set by the loop: */
     uint64_t moved;
     uint64_t redelivered;
+    uint64_t unsent; /* The received messages whose wait a signal has ended. */
     uint64_t
         refused; /* The messages that stay at the source, because the target cannot store them. */
 };
@@ -63,6 +69,7 @@ struct migrate_item {
     struct migrate_queue *queue;
     size_t offset; /* The position of the message in migrate_batch.data. */
     uint64_t tag;  /* The source's own number for the message. */
+    uint64_t body_bytes;
     bool is_redelivered;
     enum item_outcome outcome;
 };
@@ -70,8 +77,9 @@ struct migrate_item {
 struct migrate_batch {
     struct migrate_item items[MIGRATE_UNACKED_MAX];
     size_t count;
-    struct bytes data;   /* The encoded messages, in the order of `items`. */
-    char waits_for[512]; /* Why send_cb has left messages unsent, as a phrase for the user. */
+    uint64_t first_number; /* The number of the first item among those of all batches. */
+    struct bytes data;     /* The encoded messages, in the order of `items`. */
+    char waits_for[512];   /* Why send_cb has left messages unsent, as a phrase for the user. */
 };
 
 /* An implementation embeds this struct as its first member. */
@@ -100,11 +108,14 @@ struct migrate_source {
     void (*put_clients_cb)(struct migrate_source *s, struct bytes *out);
     /* Returns all unacknowledged messages to their queues, and frees s. */
     void (*close_cb)(struct migrate_source *s);
+    /* If false, receive_cb is also called for more than `ready` messages, and for empty queues. */
+    bool has_exact_counts;
 };
 
 /* An implementation embeds this struct as its first member. */
 struct migrate_target {
-    /* Updates `is_missing`, `has_target_consumer` and `capacity` of each queue. */
+    /* Updates `is_missing`, `has_target_consumer` and `capacity` of each queue. Returns
+     * CTL_NO_LEADER silently if the target is unavailable, with the cause in o->state->silenced. */
     enum ctl_exit (*check_cb)(struct migrate_target *t, struct migrate_queues *queues);
     /* Tries once to store the items with ITEM_UNSENT in their order, and sets their outcomes. Prints a
      * note for each refusal. If the target is full or unavailable, it leaves items unsent, sets
@@ -115,6 +126,11 @@ struct migrate_target {
 
 /* Returns the queue with this name, which is added if it is new. */
 struct migrate_queue *migrate_queues_get(struct migrate_queues *queues, const char *name);
+/* Returns the queues for which keeps_cb is true. They are borrowed, so free only the array `items`. */
+struct migrate_queues migrate_queues_select(const struct migrate_queues *queues,
+                                            bool (*keeps_cb)(const struct migrate_queue *q));
+/* Returns true if a time to live would make q a delay queue. */
+bool migrate_queue_may_delay(const struct migrate_queue *q);
 /* Frees the queues. */
 void migrate_queues_fini(struct migrate_queues *queues);
 
@@ -127,5 +143,16 @@ struct migrate_item *migrate_batch_add(struct migrate_batch *batch,
                                        const struct moved_message *m);
 /* Returns the message of item i, which borrows from the batch. */
 struct moved_message migrate_batch_message(const struct migrate_batch *batch, size_t i);
+/* Returns the same message in its encoding. */
+struct slice migrate_batch_encoded(const struct migrate_batch *batch, size_t i);
+/* Sets ITEM_REFUSED, and prints a note that names the message and the reason. */
+void migrate_batch_refuse(const struct options *o,
+                          struct migrate_batch *batch,
+                          size_t i,
+                          const char *reason);
+/* Moves all items of `from` to the end of the batch, which must have space for them. */
+void migrate_batch_take(struct migrate_batch *batch, struct migrate_batch *from);
+/* Removes all items. */
+void migrate_batch_clear(struct migrate_batch *batch);
 
 #endif
