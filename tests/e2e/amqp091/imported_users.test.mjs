@@ -4,6 +4,7 @@ import { createHash, randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, afterEach, before, test } from "node:test";
+import { HttpConnection, outcome, sqsRequest } from "../lib/sqs_smq.mjs";
 import { holdfastctl, Topics } from "../lib/subscriptions.mjs";
 import { closeAll, connect, failure, get, openChannel, publish } from "./support.mjs";
 
@@ -116,6 +117,15 @@ test("a rotation keeps the password for --keep, and a later import does not brin
   await logIn("dee");
 });
 
+test("a key with a hash signs requests only after a rotation", async () => {
+  const id = "eve@example.com";
+  await apply(exportOf(user(id)));
+  const signed = async (secret) =>
+    outcome(await HttpConnection.once(node.sqs, sqsRequest({ id, secret }, "ListQueues", {})));
+  for (const secret of [PASSWORD, ""]) assert.equal(await signed(secret), "403 SignatureDoesNotMatch");
+  assert.equal(await signed((await t.json(`key rotate ${id} --yes`)).secret), "200");
+});
+
 test("a revoked secret is refused under another id", async () => {
   const key = { allow: "jobs:publish", "secret-file": write("secret", randomBytes(16).toString("hex")) };
   await apply({ keys: { first: key } });
@@ -162,11 +172,15 @@ test("a user without an equivalent is skipped with the reason, and does not stop
     [user("suffix"), /its configure pattern '\.dlq\$' in vhost 'shop'/, ".dlq$"],
     [user("idle"), /neither write nor read/, ""],
     [user("many"), /at most 16 rules/, `^(${[..."abcdefghijklmnopq"].join("|")})$`],
+    [user("twice"), /which are one vhost/],
     [user(existing), /stays as it is/],
   ];
   const file = {
     users: cases.map(([entry]) => entry),
-    permissions: cases.map(([{ name }, , pattern]) => permit(name, pattern)),
+    permissions: [
+      ...cases.map(([{ name }, , pattern]) => permit(name, pattern)),
+      { ...permit("twice"), vhost: "/shop" },
+    ],
     topic_permissions: [{ user: "routed", vhost: "shop", exchange: "events", write: "^a", read: "^a" }],
   };
   const { skipped } = JSON.parse(await apply(file, "--json"));

@@ -14,6 +14,7 @@
 #include "ctl/cli/handlers.h"
 #include "ctl/commands/definitions/definitions_rabbitmq.h"
 #include "ctl/commands/definitions/definitions_remote.h"
+#include "ctl/commands/definitions/export_rabbitmq.h"
 #include "ctl/transport/access_key.h"
 
 #include <errno.h>
@@ -723,7 +724,11 @@ ctl_definitions_export(const struct options *o, char **argv)
     struct bytes text = {0};
     (void)argv;
     enum ctl_exit code = definitions_fetch(&remote, false, &live);
-    if (code == CTL_DONE) {
+    if (code == CTL_DONE && o->format != NULL && strcmp(o->format, "rabbitmq") == 0) {
+        code = export_rabbitmq(o, &live);
+        if (remote.is_partial)
+            ctl_note(o, "warning: the export omits the objects that this key may not read");
+    } else if (code == CTL_DONE) {
         json_tree_print(&live.root, !o->is_json, &text);
         struct slice document = slice_of(text.data, text.size - (text.data[text.size - 1] == '\n'));
         ctl_reply(o, document, document);

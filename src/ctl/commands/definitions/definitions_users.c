@@ -230,8 +230,13 @@ read_permissions(const struct definitions *file,
             is_replaced(list, i, "user", "vhost"))
             continue;
         struct permission p = {.entry = &list->children[i]};
-        if (read_permission(file, &p, reason))
-            bytes_put(permissions, &p, sizeof p);
+        if (!read_permission(file, &p, reason))
+            return;
+        for (size_t at = 0; reason->size == 0 && at < permissions->size; at += sizeof p)
+            if (slice_equal(((const struct permission *)(void *)(permissions->data + at))->host,
+                            p.host))
+                bytes_put_text(reason, "it has permissions in /NAME and NAME, which are one vhost");
+        bytes_put(permissions, &p, sizeof p);
     }
 }
 

@@ -1,6 +1,7 @@
 /* Implements `migrate definitions`, which prints another broker's definitions as a file for
  * `definitions apply`. */
 #include "ctl/cli/handlers.h"
+#include "ctl/commands/migrate/rabbitmq_definitions.h"
 #include "ctl/transport/foreign_broker.h"
 
 enum ctl_exit
@@ -9,7 +10,7 @@ ctl_migrate_definitions(const struct options *o, char **argv)
     struct foreign_broker broker;
     enum ctl_exit code = foreign_broker_parse(o, argv[0], &broker);
     if (code == CTL_DONE)
-        code = ctl_fail(o, CTL_FAILED, "this build cannot read the definitions of %s", broker.url);
+        code = rabbitmq_print_definitions(o, &broker);
     foreign_broker_fini(&broker);
     return code;
 }
