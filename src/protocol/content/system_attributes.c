@@ -2,6 +2,10 @@
  * of a message. */
 #include "protocol/content/system_attributes.h"
 
+#include "base/text/text.h"
+#include "encoding/amqp091_block.h"
+#include "protocol/content/content.h"
+
 #include <assert.h>
 
 /* clang-format off */
@@ -52,4 +56,14 @@ system_attributes_of(const struct blob *message,
             (struct system_attribute){SYSTEM_ATTRIBUTE_DEAD_TIME, .number = dead_letter->at_ms};
     }
     return (size_t)(next - ret_system_attributes);
+}
+
+struct slice
+system_routing_key(const struct blob *message, const struct message_fields *fields)
+{
+    if (fields->attributes_kind != ATTRIBUTES_AMQP091 ||
+        envelope_of(message, fields).labels.subject.size > 0)
+        return slice_of(NULL, 0);
+    const struct slice key = amqp091_block_read(content_amqp091_block(message, fields)).routing_key;
+    return utf8_is_valid(key) ? key : slice_of(NULL, 0);
 }

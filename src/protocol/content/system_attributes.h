@@ -52,5 +52,8 @@ size_t system_attributes_of(const struct blob *message,
                             const struct message_fields *fields,
                             const struct dead_letter_info *dead_letter,
                             struct system_attribute ret_system_attributes[SYSTEM_ATTRIBUTE_COUNT]);
+/* Returns the routing key of an AMQP message, for a protocol that delivers it as the subject. Returns an
+ * empty slice if the key is not UTF-8, or if the message has none or has a subject of its own. */
+struct slice system_routing_key(const struct blob *message, const struct message_fields *fields);
 
 #endif

@@ -5,7 +5,6 @@
  * A message is formatted for each delivery, so the space for its usual fields is
  * reserved in one step and the fields are then copied in. */
 #include "base/text/text.h"
-#include "encoding/amqp091_block.h"
 #include "protocol/content/content.h"
 #include "protocol/content/system_attributes.h"
 #include "protocol/websocket/batch.h"
@@ -49,15 +48,12 @@ put_system_attributes(const struct delivery *d, struct bytes *out)
     }
 }
 
-/* Writes the routing key of an AMQP message as its subject, unless a topic has given it one. */
+/* Writes the routing key of an AMQP message as its subject. */
 static void
 put_routing_key(const struct delivery *d, struct bytes *out)
 {
-    if (d->fields.attributes_kind != ATTRIBUTES_AMQP091 ||
-        envelope_of(d->body, &d->fields).labels.subject.size > 0)
-        return;
-    struct slice key = amqp091_block_read(content_amqp091_block(d->body, &d->fields)).routing_key;
-    if (key.size == 0 || !utf8_is_valid(key))
+    const struct slice key = system_routing_key(d->body, &d->fields);
+    if (key.size == 0)
         return;
     bytes_printf(out, ",\"%s\":", system_attribute_info(SYSTEM_ATTRIBUTE_PATH)->websocket);
     content_put_string(out, key, false);
