@@ -388,14 +388,12 @@ reply_route(struct command *command, const struct queue *exchange, struct slice 
 {
     struct broker *b = command_broker(command);
     const char *key = command->options.routing_key != NULL ? command->options.routing_key : "";
-    const struct publish_parts parts = {.attributes = attributes,
-                                        .labels.subject = slice_from_text(key)};
-    struct publish_fields publish = {.fields = message_fields_default()};
-    publish.fields.attributes_kind = attributes.size > 0 ? ATTRIBUTES_JSON : ATTRIBUTES_NONE;
-    enum failure code = !publish_set_parts(&publish, &parts) ? FAILURE_NO_MEMORY
-                        : publish.has_bad_labels             ? FAILURE_LABELS
-                                                             : route_find(b, exchange, &publish);
-    blob_put(publish.body);
+    const struct message_source message = {
+        .subject = slice_from_text(key),
+        .attributes = attributes,
+        .attributes_kind = attributes.size > 0 ? ATTRIBUTES_JSON : ATTRIBUTES_NONE,
+    };
+    enum failure code = route_find(b, exchange, &message);
     if (code != FAILURE_NONE) {
         command_fail_code(command, code);
         return;

@@ -232,26 +232,33 @@ can_overlap(const struct subscription *sub)
     return sub->queue != NULL && !sub->is_subscriber;
 }
 
+/* Expands the last message of x into ret_message, and returns what a filter sees of it. */
+static struct message_source
+expand_last(const struct broker *b, const struct schedule *x, struct schedule_message *ret_message)
+{
+    const struct schedule_definition *d = &x->fields.definition;
+    const struct schedule_message *m = ret_message;
+    const uint64_t at_ms = x->fields.progress.done_ms;
+    expand(b, x, (struct occasion){.scheduled_ms = at_ms}, ret_message);
+    return (struct message_source){.kind = d->kind,
+                                   .subject = d->subject,
+                                   .body = slice_of(m->body.data, m->body.size),
+                                   .attributes = slice_of(m->attributes.data, m->attributes.size),
+                                   .body_type = BODY_RAW_TEXT,
+                                   .attributes_kind = ATTRIBUTES_JSON,
+                                   .key = d->key,
+                                   .received_ms = at_ms,
+                                   .priority = message_fields_default().priority,
+                                   .durability = 2};
+}
+
 /* Returns true if the subscription's filter selects the message in the schedule's definition. */
 static bool
 selects(const struct broker *b, const struct schedule *x, struct subscription *sub)
 {
-    const struct schedule_definition *d = &x->fields.definition;
-    const struct schedule_progress *p = &x->fields.progress;
     struct schedule_message m;
     struct filter_view view;
-    expand(b, x, (struct occasion){.scheduled_ms = p->done_ms}, &m);
-    filter_view_init(
-        &view, (struct message_source){.kind = d->kind,
-                                       .subject = d->subject,
-                                       .body = slice_of(m.body.data, m.body.size),
-                                       .attributes = slice_of(m.attributes.data, m.attributes.size),
-                                       .body_type = BODY_RAW_TEXT,
-                                       .attributes_kind = ATTRIBUTES_JSON,
-                                       .key = d->key,
-                                       .received_ms = p->done_ms,
-                                       .priority = message_fields_default().priority,
-                                       .durability = 2});
+    filter_view_init(&view, expand_last(b, x, &m));
     bool is_match = sub->fields.options.language == FILTER_NONE || subscription_matches(sub, &view);
     work_charge(b, WORK_DECISION_STEPS + view.steps);
     filter_view_fini(&view);
@@ -497,11 +504,10 @@ schedules_reach_no_queue(struct broker *b, const struct schedule *x)
                 return false;
         return true;
     }
-    struct publish_fields publish = {.body = NULL};
-    const struct occasion at = {.scheduled_ms = x->fields.progress.done_ms};
-    bool is_known =
-        build_message(b, x, at, &publish) && route_find(b, x->queue, &publish) == FAILURE_NONE;
-    blob_put(publish.body);
+    struct schedule_message m;
+    const struct message_source message = expand_last(b, x, &m);
+    bool is_known = route_find(b, x->queue, &message) == FAILURE_NONE;
+    schedule_message_fini(&m);
     return is_known && route_latest(b)->count == 0;
 }
 

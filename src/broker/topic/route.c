@@ -206,7 +206,7 @@ visit(struct walk *w, const struct queue *topic)
     const struct message_fields *f = &w->publish->fields;
     uint64_t own_ms =
         w->publish->uses_default_delay ? 0 : UINT64_C(1000) * f->delay_secs + f->delay_rest_ms;
-    if (w->how != NULL && delay_ms > own_ms) {
+    if (delay_ms > own_ms) {
         hold(w, topic, delay_ms);
         return;
     }
@@ -216,18 +216,23 @@ visit(struct walk *w, const struct queue *topic)
         go_to(w, exchange_alternate(w->r->b, topic));
 }
 
+static void
+empty_latest(struct router *r)
+{
+    r->walks++;
+    r->latest = (struct route){.first = r->kept};
+    r->destinations.size = r->kept * sizeof(struct route_destination);
+    bytes_clear(&r->topics);
+}
+
 /* Empties the latest route. Returns false, with w->code, if the publisher has to wait. */
 static bool
 begin_walk(struct walk *w)
 {
     struct router *r = w->r;
-    r->walks++;
-    r->latest = (struct route){.first = r->kept};
-    r->destinations.size = r->kept * sizeof(struct route_destination);
-    bytes_clear(&r->topics);
+    empty_latest(r);
     route_view_init(&w->view, w->publish);
-    if (w->how != NULL &&
-        filter_pace_wait_ms(w->how->tenant->publish_filter_pace_ns, r->b->clock.mono_ms) > 0)
+    if (filter_pace_wait_ms(w->how->tenant->publish_filter_pace_ns, r->b->clock.mono_ms) > 0)
         w->code = FAILURE_FILTER_RATE;
     return w->code == FAILURE_NONE;
 }
@@ -294,11 +299,13 @@ route_check(const struct broker *b,
 enum failure
 route_find(const struct broker *b,
            const struct queue *exchange,
-           const struct publish_fields *publish)
+           const struct message_source *message)
 {
-    struct walk w = {.r = b->router, .start = exchange, .publish = publish};
-    if (begin_walk(&w))
-        add_topic(&w, leader_queue_use(exchange)->queue);
+    const struct publish_fields after_delay = {.is_released = true};
+    struct walk w = {.r = b->router, .start = exchange, .publish = &after_delay};
+    empty_latest(w.r);
+    filter_view_init(&w.view, *message);
+    add_topic(&w, leader_queue_use(exchange)->queue);
     return visit_all(&w);
 }
 

@@ -27,6 +27,7 @@
 struct broker;
 struct filter_view;
 struct leader_queue;
+struct message_source;
 struct queue;
 
 /* Returns the code of SEND_OVERFLOWED for a copy that q has rejected with `code`. It is
@@ -72,7 +73,7 @@ enum failure route_check(const struct broker *b,
  * of a queue or publisher, so the result is only for a report. Returns 0 or an error code. */
 enum failure route_find(const struct broker *b,
                         const struct queue *exchange,
-                        const struct publish_fields *publish);
+                        const struct message_source *message);
 /* Works like admission_check() for a message whose routing keys (filter/bindings.h) name
  * queues of a virtual host. With allows_replies, they can also be the addresses of direct replies.
  * The caller checks the permissions. Fails with FAILURE_REQUEST_SIZE unless all copies fit in one
