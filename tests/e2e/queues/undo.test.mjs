@@ -192,6 +192,26 @@ test("a queue that --prune has deleted returns with its bindings, subscriptions 
   assert.equal(await exported(), old);
 });
 
+test("topics and queues that --prune has deleted together return with all that joined them", async () => {
+  const file = `${t.cluster.dir}/before.json`;
+  const ch = await open();
+  await ch.assertQueue("staying");
+  writeFileSync(file, await exported());
+  await ch.assertQueue("leaving");
+  for (const name of ["front", "back"]) await ch.assertExchange(name, "direct");
+  await ch.bindExchange("back", "front", "k");
+  for (const name of ["staying", "leaving"]) await ch.bindQueue(name, "back", "k");
+  const topic = await t.pair("joined");
+  await t.json(`schedule create pulse --topic ${topic} --every 1h --body x`);
+  await t.json("schedule create beat --queue leaving --every 1h --body x");
+  const old = await exported();
+  const changes = ({ out }) => JSON.parse(out).changes.map(JSON.stringify).sort();
+  const planned = changes(await t.ctl("definitions diff --prune --json", file));
+  assert.deepEqual(changes(await t.ctl("definitions apply --prune --json", file)), planned);
+  for (const name of ["back", "front", topic, "leaving", "joined"]) assert.deepEqual(leftOut(await restore(name)), []);
+  assert.equal(await exported(), old);
+});
+
 test("a restore leaves out the passwords, routes and schedules of a deleted or unbound key", async () => {
   const gone = await t.withKey("gone", "*:publish,consume,manage team-*:admin,publish,consume,manage");
   const narrowed = await t.withKey("narrowed", "*:publish,consume");

@@ -701,7 +701,7 @@ has_dependants(const struct item *item, const struct queue *q)
     const struct queue *dlq = dead_letters_queue(item->state, q);
     for (const struct subscription *sub = NULL;
          q->topic != NULL && (sub = topic_subscription_next(q->topic, sub)) != NULL;) {
-        if (!item->is_dry_run || name_is_reserved(sub->fields.queue) ||
+        if (name_is_reserved(sub->fields.queue) ||
             (subscription_receiver(sub) != NULL && subscription_receiver(sub)->is_transient) ||
             !caller_has(item->command, ACCESS_ADMIN, subscription_queue_name(sub)))
             return true;

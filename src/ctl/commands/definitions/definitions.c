@@ -448,7 +448,7 @@ result_cb(const struct definitions_pass *pass, struct definition *d, const struc
                  json_tree_get(result, "warning")->text);
     }
     r->has_operator |= is_true(result, "operator");
-    /* A binding or schedule that the dry run has found can have gone with its queue. */
+    /* A binding or schedule that the dry run has found can have gone with its queue or topic. */
     if (!json_tree_has(result, "action") && !(pass->is_deletion && d->is_changed))
         return true;
     d->is_changed = true;
@@ -635,16 +635,14 @@ store(struct run *r, enum stage stage)
         run_pass(r, &r->file, false);
 }
 
-/* Deletes the queues first, so that the trash keeps them with their bindings and schedules. */
 static void
 prune(struct run *r)
 {
-    for (struct definition *d = r->live.items; d < r->live.items + r->live.count; d++)
-        d->is_selected = d->is_pruned && d->section->stage == STAGE_QUEUES;
-    run_pass(r, &r->live, false);
-    for (struct definition *d = r->live.items; d < r->live.items + r->live.count; d++)
-        d->is_selected = d->is_pruned && d->section->stage != STAGE_QUEUES;
-    run_pass(r, &r->live, false);
+    for (int pass = 0; pass < 2; pass++) {
+        for (struct definition *d = r->live.items; d < r->live.items + r->live.count; d++)
+            d->is_selected = d->is_pruned && d->section->is_deleted_first == (pass == 0);
+        run_pass(r, &r->live, false);
+    }
 }
 
 static void

@@ -106,8 +106,10 @@ schedule_references_cb(const struct definition *d, struct references *r)
 
 const struct file_section FILE_SECTIONS[] = {
     {"keys", "key", STAGE_KEYS, .has_secrets = true},
-    {"topics", "topic", STAGE_TOPICS, .references_cb = topic_references_cb},
-    {"queues", "queue", STAGE_QUEUES, .references_cb = queue_references_cb},
+    {"topics", "topic", STAGE_TOPICS, .is_deleted_first = true,
+     .references_cb = topic_references_cb},
+    {"queues", "queue", STAGE_QUEUES, .is_deleted_first = true,
+     .references_cb = queue_references_cb},
     {"subscriptions", "subscription", STAGE_SUBSCRIPTIONS, .has_parents = true,
      .references_cb = subscription_references_cb},
     {"bindings", "binding", STAGE_NEW_SUBSCRIPTIONS, .is_optional = true, .is_list = true,

@@ -42,12 +42,14 @@ struct file_section {
     bool has_parents; /* True if the objects are grouped by their topic, target or host. */
     bool is_optional; /* True if an export omits the section when it is empty. */
     bool has_secrets;
+    bool
+        is_deleted_first; /* True if an undo must return the object with its bindings and schedules. */
     /* True if the file has an array, whose objects get their names from the leader. */
     bool is_list;
     void (*references_cb)(const struct definition *d, struct references *r); /* May be NULL. */
 };
 
-/* The sections in the reverse order of deletion, except that queues go first. A NULL name ends the
+/* The sections in the reverse order of deletion, apart from is_deleted_first. A NULL name ends the
  * array. */
 extern const struct file_section FILE_SECTIONS[];
 
