@@ -45,6 +45,8 @@ list(const struct broker *b, struct api_request *request)
         .at = {.name = after, .part = NAME_LAST_PART},
     };
     while (after.size > 0 && name_walk_next(&walk)) {
+        if (topic_is_default_exchange(walk.at.queue))
+            continue;
         request->has_more = left == 0;
         if (left-- == 0)
             break;

@@ -48,6 +48,16 @@ search(const struct topic *t, uint64_t position, uint64_t from_ms, uint64_t sequ
     return low == t->count ? NULL : &t->segments[low];
 }
 
+/* A topic with this name that has messages or subscriptions is an ordinary one. */
+bool
+topic_is_default_exchange(const struct queue *q)
+{
+    return q->topic != NULL && topic_archive_bytes(q->topic) == 0 &&
+           q->topic->subscription_count == 0 &&
+           slice_equal_text(virtual_host_split(slice_from_text(q->name)).name,
+                            DEFAULT_EXCHANGE_NAME);
+}
+
 const struct archive_segment *
 topic_segment_at(const struct topic *t, uint64_t position)
 {

@@ -92,6 +92,9 @@ topic_is_exchange(const struct queue *q)
     return q != NULL && q->topic != NULL && q->topic->routing.type != ROUTING_NONE;
 }
 
+/* Returns true if q only stores the settings of a default exchange. Lists of topics omit it. */
+bool topic_is_default_exchange(const struct queue *q);
+
 /* Returns the segment that contains this byte position, or NULL. */
 const struct archive_segment *topic_segment_at(const struct topic *t, uint64_t position);
 /* Returns the start of the first segment with a message accepted at or after from_ms,

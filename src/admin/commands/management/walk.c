@@ -125,6 +125,7 @@ visit_object_cb(struct view *v, const struct walk *w, const struct name_entry *e
     if (e->queue->topic == NULL && w->queue_cb != NULL)
         w->queue_cb(v, o);
     else if (e->queue->topic != NULL && w->exchange_cb != NULL &&
+             !topic_is_default_exchange(e->queue) &&
              !(view_is_standard(o.name) && slice_equal(o.host, v->host)))
         w->exchange_cb(v, o);
     return true;

@@ -49,7 +49,7 @@ put_topic(struct bytes *text, struct json_writer *w, const struct queue *q)
 static void
 list_topic(struct page *p, const struct name_entry *e)
 {
-    if (page_add(p, e->part))
+    if (!topic_is_default_exchange(e->queue) && page_add(p, e->part))
         put_topic(&p->command->text, &p->w, e->queue);
 }
 
