@@ -426,6 +426,10 @@ queue_request_scan(struct queue *q)
  * finished. */
 bool queue_is_importing(const struct queue *q);
 
+/* Returns true while the restore that has created the ordered queue q must finish before q delivers.
+ * Its messages get the order numbers below UNDO_ORDERS (queue/task.h), and so precede newer ones. */
+bool queue_awaits_undo(const struct queue *q);
+
 /* Returns the body, borrowed from the message. */
 struct slice message_body(const struct message *m);
 
@@ -499,11 +503,13 @@ queue_is_frozen(const struct queue *q)
     return q->fence.phase >= FENCE_CLOSED || (q->tasks != NULL && queue_is_importing(q));
 }
 
-/* Returns false if an operator has paused the queue, or if it is moving to another cluster. */
+/* Returns false if an operator has paused the queue, if it is moving to another cluster, or if its
+ * messages are still returning. */
 static inline bool
 queue_delivers(const struct queue *q)
 {
-    return !q->is_paused && q->fence.phase == FENCE_NONE;
+    return !q->is_paused && q->fence.phase == FENCE_NONE &&
+           (q->tasks == NULL || !queue_awaits_undo(q));
 }
 
 /* Returns the memory that the queue's resident messages use. */

@@ -86,7 +86,9 @@ struct node_outcomes {
 struct trash {
     struct tree bins;          /* Ordered by number, with the node queue.in_numbers. */
     struct tree by_key;        /* Ordered by source and cause, with the node queue.in_names. */
+    struct tree by_source;     /* Ordered by the source's name, with the node bin.in_sources. */
     uint64_t next_number;      /* The number for the next new bin. */
+    uint64_t ended_count;      /* The bins with the cause TRASH_ENDED. */
     uint64_t segments;         /* The bins' part of state.backlog_segments. */
     uint64_t file_bytes;       /* The bins' part of state.backlog_bytes. */
     uint64_t definition_bytes; /* The memory of the bins' definitions. */

@@ -23,6 +23,9 @@
 #define FLAG_FORBIDS_EXPIRY 1
 #define FLAG_AS_OF          2
 #define FLAG_INCLUDES_DLQ   4
+#define FLAG_GOES_FIRST     8
+#define FLAG_HAS_GAP        16
+#define RESTORE_FLAGS       (FLAG_INCLUDES_DLQ | FLAG_GOES_FIRST | FLAG_HAS_GAP)
 
 static uint32_t
 count_tasks(const struct queue *q)
@@ -58,6 +61,21 @@ bool
 queue_is_importing(const struct queue *q)
 {
     return task_running(q, TASK_IMPORT) != NULL;
+}
+
+bool
+queue_awaits_undo(const struct queue *q)
+{
+    const struct queue_task *task = task_running(q, TASK_RESTORE);
+    return task != NULL && task->restore.goes_first;
+}
+
+uint64_t
+task_next_order(const struct queue_task *task, const struct queue *to, uint32_t uncounted)
+{
+    return task != NULL && task->restore.goes_first && to->number == task->target
+               ? 1 + task->moved + uncounted
+               : to->next_order;
 }
 
 const struct queue *
@@ -192,6 +210,8 @@ task_set(struct state *s, struct queue *q, const struct queue_task *task)
      * give a later message an order number that the task selects. */
     if (q->next_order < task->as_of.order)
         q->next_order = task->as_of.order;
+    if (task->restore.goes_first)
+        q->next_order = max_u64(q->next_order, UNDO_ORDERS);
     const struct queue_task *old = task_by_id(q, &task->id);
     assert((task->state != TASK_RUNNING || task_running(q, task->kind) == old) &&
            "the record starts a second task of the same kind");
@@ -354,12 +374,17 @@ code_selection(struct record_codec c, struct queue_task *task)
     code_condition(c, task->match.attribute, &task->match.attribute_size);
     uint8_t flags = (task->forbids_expiry ? FLAG_FORBIDS_EXPIRY : 0) |
                     (task->as_of.before_ms != 0 ? FLAG_AS_OF : 0) |
-                    (task->restore.includes_dlq ? FLAG_INCLUDES_DLQ : 0);
+                    (task->restore.includes_dlq ? FLAG_INCLUDES_DLQ : 0) |
+                    (task->restore.goes_first ? FLAG_GOES_FIRST : 0) |
+                    (task->restore.has_gap ? FLAG_HAS_GAP : 0);
     CODE_U8(c, flags);
-    code_require(c, flags <= (FLAG_FORBIDS_EXPIRY | FLAG_AS_OF | FLAG_INCLUDES_DLQ));
-    if ((flags & FLAG_INCLUDES_DLQ) != 0 && code_require_version(c, TRASH_DEFINITIONS_SINCE) &&
-        c.is_decoding)
-        task->restore.includes_dlq = true;
+    code_require(c, flags <= (FLAG_FORBIDS_EXPIRY | FLAG_AS_OF | RESTORE_FLAGS));
+    if ((flags & RESTORE_FLAGS) != 0 && code_require_version(c, TRASH_DEFINITIONS_SINCE) &&
+        c.is_decoding) {
+        task->restore.includes_dlq = (flags & FLAG_INCLUDES_DLQ) != 0;
+        task->restore.goes_first = (flags & FLAG_GOES_FIRST) != 0;
+        task->restore.has_gap = (flags & FLAG_HAS_GAP) != 0;
+    }
     if (c.is_decoding)
         task->forbids_expiry = (flags & FLAG_FORBIDS_EXPIRY) != 0;
     if ((flags & FLAG_AS_OF) != 0 && code_require_version(c, TASK_AS_OF_SINCE)) {

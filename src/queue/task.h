@@ -22,6 +22,8 @@
 /* The maximum number of messages that one TASK_STEP record moves. */
 #define TASK_STEP_MESSAGES 1000
 #define TASK_MOVE_BYTES    (UUID_SIZE + 8)
+/* The order numbers that an ordered queue reserves for the restore that creates it. */
+#define UNDO_ORDERS        (UINT64_C(1) << 40)
 
 /* An immutable list of tasks. Each operation allocates a new list, and the undo log
  * retains the old list. A pointer to a task is therefore valid only until the next
@@ -94,6 +96,9 @@ bool task_matches(const struct queue_task *task, const struct message *m);
  * deleted. */
 struct queue *
 task_destination(const struct state *s, const struct queue_task *task, const struct message *m);
+/* Returns the order number for the next message that the task, which may be NULL, puts into `to`.
+ * `uncounted` is the number of the earlier messages of its step. */
+uint64_t task_next_order(const struct queue_task *task, const struct queue *to, uint32_t uncounted);
 /* Returns the static name of a task kind for replies and the audit log. */
 const char *task_kind_name(enum task_kind kind);
 

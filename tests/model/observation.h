@@ -113,6 +113,7 @@ struct observation {
     enum task_type task;
     bool is_replayed, is_volatile, is_dead, is_finished, is_connection, is_by_server;
     bool is_polled, is_leased;
+    bool goes_first;     /* The arriving message precedes all that no undo has returned. */
     bool needs_sync;     /* The arriving message has durability 2. */
     bool holds_queue;    /* The snooze also stops the queue's deliveries. */
     bool is_unconfirmed; /* The server has accepted the ack only by leaving its channel open. */

@@ -333,6 +333,9 @@ is_small_enough(struct commit *x)
         if (lq == NULL || topic_is_exchange(lq->queue))
             continue;
         size_bytes += fanout_max_bytes(lq->queue, 1) - fanout_max_bytes(lq->queue, 0);
+        if (unroutable_concerns_topic(lq->queue))
+            size_bytes +=
+                unroutable_max_bytes(x->b, slice_from_text(lq->queue->name), &t->sends[i].publish);
         copies += lq->queue->topic->subscription_count;
     }
     for (uint32_t i = 0; i < t->settlement_count; i++)
@@ -705,7 +708,7 @@ look_up_route(struct commit *x, uint32_t i)
     struct bytes route = {0};
     for (uint32_t k = 0; k < route_latest(x->b)->count; k++) {
         const struct route_destination *d = route_destination(x->b, k);
-        route_entry_put(&route, (struct route_entry){d->queue->number, d->delay_ms});
+        route_entry_put(&route, (struct route_entry){d->queue->number, .delay_ms = d->delay_ms});
     }
     /* The route is logged with the reply. */
     code = x->b->is_full ? FAILURE_NO_DISK_SPACE

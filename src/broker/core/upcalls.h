@@ -54,8 +54,8 @@ enum successor_verdict successor_admit(struct broker *b,
                                        struct successor *ret) MUST_USE;
 /* See broker/publish/successor.h. */
 void successor_publish(struct broker *b, struct message *m, struct successor *s);
-/* See broker/publish/successor.h. */
-bool successor_keep_for_deleted(struct broker *b, struct message *m) MUST_USE;
+/* See broker/publish/unroutable.h. */
+bool unroutable_keep_successor(struct broker *b, struct message *m) MUST_USE;
 
 /* --- A catch-up that ends a rewind pauses its subscription, which cancels tasks --- */
 

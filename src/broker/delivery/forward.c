@@ -405,7 +405,7 @@ drop_unroutable(struct broker *b, struct message *m)
     if (exchange != NULL)
         exchange->totals.unroutable++;
     work_charge(b, WORK_DECISION_STEPS);
-    if (successor_keep_for_deleted(b, m))
+    if (unroutable_keep_successor(b, m))
         return;
     batch_begin(b, false);
     message_remove(b->state, m, REMOVED_UNROUTABLE);

@@ -69,7 +69,6 @@ struct task_runner {
     bool has_strays;
     bool
         is_in_lag; /* True if a restore has taken the messages of its bin, and now copies its lags. */
-    bool has_gap;    /* True if a part of such a lag had left the archive. */
     uint64_t source; /* The number of the queue that task_source() first returned. */
     /* The selected dead letters that a redrive had to skip, and the id of the last one. */
     uint64_t remaining[REMAINING_KINDS];
@@ -197,6 +196,8 @@ decide(struct broker *b, struct leader_queue *lq, const struct queue_task *task)
 {
     const struct record record = {
         .type = RECORD_TASK_SET, .queue = lq->queue->number, .task = *task};
+    if (queue_awaits_undo(lq->queue))
+        dispatch_soon(b, lq); /* The record may end the wait. */
     /* Use the current time, so that messages dead-lettered after this record do not get
      * a timestamp from before it. */
     batch_begin_now(b, true);
@@ -348,13 +349,14 @@ promote(struct broker *b, struct message *m, struct step *step)
 static void
 move(struct broker *b, struct message *m, struct queue *to, struct step *step)
 {
-    log_move(step, m, to->next_order);
+    const uint64_t order = task_next_order(step->task, to, step->logged);
+    log_move(step, m, order);
     delay_message_leaves(leader_queue_use(m->queue), m);
     bool is_merged = to != m->queue && !queue_id_is_free(to, &m->id);
     bool stays_dead = message_returns_dead(m, to);
     bool was_delayed = !stays_dead && m->ready_ms > step->timestamp_ms;
     step->merged += is_merged;
-    message_redrive(b->state, m, to, to->next_order, step->timestamp_ms);
+    message_redrive(b->state, m, to, order, step->timestamp_ms);
     if (was_delayed && !is_merged)
         delay_message_waits(b, leader_queue_use(to), m);
     if (stays_dead && !is_merged)
@@ -699,8 +701,23 @@ continue_restore(struct broker *b, struct task_runner *task_runner)
 static void
 end_restore(struct broker *b, struct task_runner *task_runner)
 {
-    end(b, task_runner, task_runner->has_gap ? TASK_FAILED : TASK_FINISHED,
-        task_runner->has_gap ? FAILURE_ARCHIVE_GONE : 0);
+    const bool has_gap = task_running(task_runner->lq->queue, TASK_RESTORE)->restore.has_gap;
+    end(b, task_runner, has_gap ? TASK_FAILED : TASK_FINISHED, has_gap ? FAILURE_ARCHIVE_GONE : 0);
+}
+
+/* Lets the queue deliver if its undo is stalled, because only a consumer may be able to make space. */
+static void
+release_if_stalled(struct broker *b, struct task_runner *task_runner)
+{
+    const bool is_stalled =
+        task_runner->is_in_lag ? backfill_waits_for(b, &task_runner->backfill) != NULL
+                               : task_runner->obstacle != 0 &&
+                                     b->clock.mono_ms >= task_runner->progress_ms + STALL_REPORT_MS;
+    if (!is_stalled || b->is_quiet || !queue_awaits_undo(task_runner->lq->queue))
+        return;
+    struct queue_task task = *task_running(task_runner->lq->queue, TASK_RESTORE);
+    task.restore.goes_first = false;
+    decide(b, task_runner->lq, &task);
 }
 
 /* Runs one step of a restore in the lags of its bin. */
@@ -723,7 +740,8 @@ lag_step(struct broker *b, struct task_runner *task_runner)
     const struct archive_segment *segment =
         topic_segment_at(state_queue(b->state, lag->topic)->topic, lag->cursor.position);
     if (segment == NULL || segment->start.sequence > lag->cursor.sequence) {
-        task_runner->has_gap = true;
+        task.restore.has_gap = true;
+        decide(b, task_runner->lq, &task);
         batch_apply(b, NULL, true,
                     &(struct record){.type = RECORD_BIN_NOTE,
                                      .queue = task.restore.bin,
@@ -771,7 +789,7 @@ move_step(struct broker *b, struct task_runner *task_runner)
     unsigned failure = 0;
     if (is_done)
         failure = task_runner->has_strays ? FAILURE_NO_SOURCE_QUEUE
-                  : task_runner->has_gap  ? FAILURE_ARCHIVE_GONE
+                  : task.restore.has_gap  ? FAILURE_ARCHIVE_GONE
                                           : 0;
     else if (step.error == FAILURE_TARGET_EXPIRES || step.error == FAILURE_MAY_EXPIRE ||
              (is_immediate(&task) && step.error != 0))
@@ -807,6 +825,8 @@ use_queues(struct broker *b, const struct task_runner *task_runner, const struct
 void
 task_runner_step(struct broker *b, struct task_runner *task_runner)
 {
+    if (task_runner->kind == TASK_RESTORE)
+        release_if_stalled(b, task_runner);
     const struct queue_task *task = task_running(task_runner->lq->queue, task_runner->kind);
     assert(task != NULL);
     use_queues(b, task_runner, task);
@@ -990,7 +1010,8 @@ plan_restore(const struct broker *b,
                               .last_bin = spec->last_bin,
                               .source_hash = digest_mix_bytes(DIGEST_SEED, slice_from_text(source)),
                               .includes_dlq = spec->includes_dlq,
-                              .orderer = spec->orderer};
+                              .orderer = spec->orderer,
+                              .goes_first = spec->goes_first};
     task->total = count_in_bins(b->state, &task->restore, spec->bin->number);
     if (spec->max != 0 && spec->max < task->total)
         task->total = spec->max;

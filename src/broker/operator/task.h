@@ -34,7 +34,8 @@ struct task_spec {
     uint32_t orderer; /* See struct task_restore. */
     uint64_t last_bin;
     bool includes_dlq; /* See struct task_restore. The source must then be the task's queue. */
-    struct slice key;  /* A message key filter of at most LIMIT_KEY_BYTES. */
+    bool goes_first; /* See struct task_restore. Only for the command that has created the queue. */
+    struct slice key; /* A message key filter of at most LIMIT_KEY_BYTES. */
     /* For TASK_REDRIVE, a bit mask of enum dead_reason. 0 matches any reason. */
     uint8_t reasons;
     enum promote_scope scope;

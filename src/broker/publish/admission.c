@@ -6,6 +6,7 @@
 #include "broker/core/internal.h"
 #include "broker/delivery/trim.h"
 #include "broker/publish/duplicates.h"
+#include "broker/publish/unroutable.h"
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/fanout.h"
 #include "broker/topic/route.h"
@@ -243,7 +244,7 @@ admission_fits_entry(const struct queue *q, unsigned count, uint64_t total_bytes
 {
     total_bytes += (uint64_t)count * MESSAGE_OVERHEAD_BYTES;
     if (q->topic != NULL)
-        total_bytes += fanout_max_bytes(q, count);
+        total_bytes += fanout_max_bytes(q, count) + count * unroutable_topic_max_bytes(q);
     return total_bytes <= BATCH_GROUP_MAX_BYTES;
 }
 

@@ -6,8 +6,6 @@
 #include "broker/core/internal.h"
 #include "broker/delivery/forwarded.h"
 #include "broker/publish/publish.h"
-#include "broker/publish/trash/deleted_routes.h"
-#include "broker/publish/unroutable.h"
 #include "broker/tenant/publish_rate.h"
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/fanout.h"
@@ -429,29 +427,22 @@ successor_publish(struct broker *b, struct message *m, struct successor *s)
 
 /* A route that needs a declared queue is left out, because the deleted queue may not have been one. */
 bool
-successor_keep_for_deleted(struct broker *b, struct message *m)
+successor_build_unrouted(struct broker *b, const struct message *m, struct unrouted_successor *ret)
 {
     struct forward_target target;
-    if (!deleted_routes_exist(b) ||
-        !forward_target_get(m->queue->name, metadata_slice(m->queue->metadata), &target) ||
+    if (!forward_target_get(m->queue->name, metadata_slice(m->queue->metadata), &target) ||
         needs_declared(m->queue, &target))
         return false;
     uint8_t publisher_id[PUBLISHER_ID_BYTES];
     struct forwarding forwarding = forwarding_of(m, &target, publisher_id);
-    struct publish_fields publish = {};
-    char name[STORED_NAME_BYTES + 1];
+    *ret = (struct unrouted_successor){.payer = payer_of(b->state, m)};
     if (!target.has_key)
         target.key = forwarding_routing_key(&forwarding);
-    const struct slice to = forward_target_name(&target, name);
+    const struct slice to = forward_target_name(&target, ret->name);
     const struct queue *found = state_queue_by_name(b->state, to);
     if (found != NULL && !topic_is_exchange(found))
         return false;
     work_charge(b, WORK_DECISION_STEPS + forwarding_cost_bytes(&forwarding) / WORK_STEP_BYTES);
-    if (build(b, m, &forwarding, &target, &publish) != ST_OK)
-        return false;
-    batch_pin(b);
-    bool is_kept = unroutable_keep_successor(b, m, to, payer_of(b->state, m), &publish);
-    batch_unpin(b);
-    blob_put(publish.body);
-    return is_kept;
+    ret->target = to;
+    return build(b, m, &forwarding, &target, &ret->publish) == ST_OK;
 }

@@ -51,9 +51,19 @@ enum successor_verdict successor_admit(struct broker *b,
  * may have been admitted in between. Takes ownership of s->publish.body. */
 void successor_publish(struct broker *b, struct message *m, struct successor *s);
 
-/* Call it for a resident dead letter after SUCCESSOR_DROPPED. If a deleted queue would have received
- * its successor, replaces m with that message in the queue's bin and returns true. */
-bool successor_keep_for_deleted(struct broker *b, struct message *m) MUST_USE;
+/* A successor that successor_admit() has dropped. */
+struct unrouted_successor {
+    struct slice target; /* The stored name of its exchange or queue, which need not exist. */
+    const struct tenant *payer;
+    struct publish_fields publish;
+    char name[STORED_NAME_BYTES + 1]; /* Private. */
+};
+
+/* Builds the successor of m after SUCCESSOR_DROPPED, without a route. Returns false if no deleted queue
+ * can have been its destination. Otherwise the caller owns ret->publish.body. */
+bool successor_build_unrouted(struct broker *b,
+                              const struct message *m,
+                              struct unrouted_successor *ret) MUST_USE;
 
 /* Returns false if the dead letter m is never forwarded, because it is corrupt or an operator has
  * dead-lettered it. */

@@ -5,6 +5,7 @@
 #include "broker/core/internal.h"
 #include "broker/publish/admission.h"
 #include "broker/publish/publish.h"
+#include "broker/publish/successor.h"
 #include "broker/publish/trash/bin_shares.h"
 #include "broker/publish/trash/unroutable_report.h"
 #include "broker/topic/route.h"
@@ -18,14 +19,14 @@ struct stray {
     struct broker *b;
     const struct publish_fields *publish;
     struct filter_view view;
-    const struct queue *object; /* The stored exchange, or NULL. */
+    const struct queue *object; /* The stored exchange or topic, or NULL. */
     struct slice exchange;      /* Its stored name, or empty if nothing is kept. */
     /* For the default exchange, the stored name of the queue that the first routing key asks for. */
     struct slice queue;
     bool is_direct;
     struct deleted_route deleted;
     uint32_t count;
-    struct queue *bins[DELETED_ROUTE_QUEUES];
+    struct route_destination bins[DELETED_ROUTE_QUEUES];
     char buffers[2][STORED_NAME_BYTES + 1];
 };
 
@@ -51,6 +52,10 @@ find_receivers(struct stray *m, struct slice target)
     if (!is_host && name_is_topic(target)) {
         m->exchange = target;
         m->object = state_queue_by_name(s, target);
+        if (m->object != NULL && !topic_is_exchange(m->object)) {
+            deleted_route_add_subscribed(m->b, m->object, &m->view, &m->deleted);
+            return;
+        }
         m->is_direct = ROUTING_DIRECT == (m->object != NULL ? m->object->topic->routing.type
                                                             : routing_standard_type(parts.name));
         if (m->object != NULL)
@@ -104,6 +109,12 @@ is_silenced(const struct stray *m)
 }
 
 static bool
+is_of_topic(const struct stray *m)
+{
+    return m->queue.size == 0 && m->object != NULL && !topic_is_exchange(m->object);
+}
+
+static bool
 needs_exchange_bin(const struct stray *m)
 {
     return m->deleted.count == 0 && m->is_direct && m->publish->if_unroutable == UNROUTABLE_KEEP &&
@@ -143,8 +154,13 @@ open_sequel(struct broker *b, const struct queue *deletion)
 /* Adds the bin, which may be NULL, to m->bins, or counts the message there as missed. Each of the
  * copies up to this one needs the message's size if they do not share a record. */
 static void
-offer(struct stray *m, struct queue *bin, uint64_t account, bool is_shared, bool is_reported)
+offer(struct stray *m,
+      struct route_destination to,
+      uint64_t account,
+      bool is_shared,
+      bool is_reported)
 {
+    struct queue *bin = to.queue;
     struct broker *b = m->b;
     if (bin == NULL)
         return;
@@ -160,27 +176,37 @@ offer(struct stray *m, struct queue *bin, uint64_t account, bool is_shared, bool
     if (fits_entry && disk_space_allows_page_out(b) && !memory_is_short(b) &&
         memory_fits_below_reserves(b, copies * cost_bytes) &&
         bin_shares_admit(bin, account, key, cost_bytes))
-        m->bins[m->count++] = bin;
+        m->bins[m->count++] = to;
     else
         leader_queue_replicate_ledger(b, leader_queue_use(bin), 1);
     bin->bin->is_changed = b->state->trash.is_changed = true;
 }
 
-/* A queue that has ended by its own rule is expected to miss messages. */
+/* Fills in *m with the bins that keep a message. A queue that has ended by its own rule is expected to
+ * miss messages. */
 static void
-open_bins(struct stray *m, const struct tenant *tenant, bool is_shared)
+open_bins(struct stray *m,
+          struct broker *b,
+          struct slice target,
+          const struct tenant *tenant,
+          const struct publish_fields *publish,
+          bool is_shared)
 {
-    struct broker *b = m->b;
+    stray_init(m, b, target, publish);
     if (needs_exchange_bin(m)) {
         const uint64_t number = m->queue.size == 0 && m->object != NULL ? m->object->number : 0;
-        offer(m, open_exchange_bin(b, m->exchange), tenant->account, is_shared,
+        offer(m, (struct route_destination){.queue = open_exchange_bin(b, m->exchange)},
+              tenant->account, is_shared,
               !unroutable_is_late(b->state, number, m->queue, &m->view));
     }
     for (uint32_t i = 0; i < m->deleted.count; i++) {
         const struct queue *deletion = m->deleted.bins[i];
-        offer(m, open_sequel(b, deletion), tenant->account, is_shared,
+        const struct route_destination to = {.queue = open_sequel(b, deletion),
+                                             .form = is_of_topic(m) ? m->deleted.forms[i] : 0};
+        offer(m, to, tenant->account, is_shared,
               deletion->bin->cause == TRASH_DELETED && !is_silenced(m));
     }
+    stray_fini(m);
 }
 
 /* --- Storing the message --- */
@@ -195,7 +221,8 @@ store(const struct stray *m, const struct tenant *tenant, struct publish_fields 
         publish->fields.durability =
             publish->fields.durability == 0 ? 1 : publish->fields.durability;
         publish->body = blob_get(body);
-        (void)publish_message(m->b, leader_queue_use(m->bins[i]), tenant, publish, &required_batch);
+        (void)publish_message(m->b, leader_queue_use(m->bins[i].queue), tenant, publish,
+                              &required_batch);
     }
     publish->body = body;
 }
@@ -207,32 +234,30 @@ unroutable_keep(struct broker *b,
                 struct publish_fields *publish)
 {
     struct stray m;
-    stray_init(&m, b, target, publish);
-    open_bins(&m, tenant, false);
-    stray_fini(&m);
+    open_bins(&m, b, target, tenant, publish, false);
     store(&m, tenant, publish);
 }
 
 bool
-unroutable_keep_successor(struct broker *b,
-                          struct message *original,
-                          struct slice target,
-                          const struct tenant *tenant,
-                          struct publish_fields *publish)
+unroutable_keep_successor(struct broker *b, struct message *original)
 {
+    struct unrouted_successor s;
     struct stray m;
-    stray_init(&m, b, target, publish);
-    open_bins(&m, tenant, false);
-    stray_fini(&m);
-    if (m.count == 0)
+    if (!deleted_routes_exist(b) || !successor_build_unrouted(b, original, &s))
         return false;
-    struct leader_queue *from = leader_queue_use(original->queue);
-    const struct record_message fields = {.id = original->id, .removal = REMOVED_MOVED};
-    message_remove(b->state, original, REMOVED_MOVED);
-    batch_add_message(b, from, RECORD_DLQ_DELETE, &fields);
-    b->pager.in_window.later_bytes += (uint64_t)m.count * publish->body->size;
-    store(&m, tenant, publish);
-    return true;
+    batch_pin(b);
+    open_bins(&m, b, s.target, s.payer, &s.publish, false);
+    if (m.count > 0) {
+        struct leader_queue *from = leader_queue_use(original->queue);
+        const struct record_message fields = {.id = original->id, .removal = REMOVED_MOVED};
+        message_remove(b->state, original, REMOVED_MOVED);
+        batch_add_message(b, from, RECORD_DLQ_DELETE, &fields);
+        b->pager.in_window.later_bytes += (uint64_t)m.count * s.publish.body->size;
+        store(&m, s.payer, &s.publish);
+    }
+    batch_unpin(b);
+    blob_put(s.publish.body);
+    return m.count > 0;
 }
 
 bool
@@ -244,11 +269,37 @@ unroutable_route(struct broker *b,
     if (publish->if_unroutable != UNROUTABLE_KEEP && b->state->trash.bins.count == 0)
         return false;
     struct stray m;
-    stray_init(&m, b, slice_from_text(exchange->name), publish);
-    open_bins(&m, tenant, true);
-    stray_fini(&m);
-    route_set_queues(b, m.bins, m.count);
+    open_bins(&m, b, slice_from_text(exchange->name), tenant, publish, true);
+    route_set(b, m.bins, m.count);
     return m.count > 0;
+}
+
+bool
+unroutable_concerns_topic(const struct queue *topic)
+{
+    return topic->settings[SETTING_ARCHIVE_MAX_BYTES] == 0 &&
+           topic->state->trash.definition_bytes > 0 && !topic_is_exchange(topic);
+}
+
+bool
+unroutable_route_topic(struct broker *b,
+                       const struct queue *topic,
+                       const struct tenant *tenant,
+                       const struct publish_fields *publish,
+                       const struct blob *body)
+{
+    struct publish_fields whole = *publish;
+    whole.body = (struct blob *)(uintptr_t)body;
+    whole.fields.received_ms = b->clock.time_ms; /* A selector can read it. */
+    return unroutable_route(b, topic, tenant, &whole);
+}
+
+uint64_t
+unroutable_topic_max_bytes(const struct queue *topic)
+{
+    const uint64_t bins = min_u64(topic->state->trash.bins.count, DELETED_ROUTE_QUEUES);
+    return unroutable_concerns_topic(topic) ? BATCH_RECORD_FIXED_BYTES + bins * ROUTE_ENTRY_BYTES
+                                            : 0;
 }
 
 uint64_t
@@ -257,7 +308,7 @@ unroutable_max_bytes(struct broker *b, struct slice target, const struct publish
     struct stray m;
     stray_init(&m, b, target, publish);
     stray_fini(&m);
-    const uint64_t further = excess_u64(m.deleted.count, 1);
+    const uint64_t further = is_of_topic(&m) ? m.deleted.count : excess_u64(m.deleted.count, 1);
     return further * (BATCH_RECORD_FIXED_BYTES +
                       (m.queue.size > 0 ? transaction_send_bytes(publish) : ROUTE_ENTRY_BYTES));
 }

@@ -607,7 +607,7 @@ decide(struct broker *b, struct backfill *f, const struct step *step)
         .topic = f->topic,
         .task = step->task == NULL ? (struct uuid){{0}} : step->task->id,
         .cursor = step->cursor,
-        .order = f->lq->queue->next_order,
+        .order = task_next_order(step->task, f->lq->queue, 0),
         .count = step->count,
         .messages = slice_of(step->messages.data, step->messages.size),
     };

@@ -6,12 +6,14 @@
  *   skips the message and later catches up from the archive.
  * - A MATCHES record lists the subscriptions whose filters match. Followers never evaluate a
  *   filter, so nodes with different versions of the matcher still have the same state.
- * - For an exchange, a ROUTE record lists the receiving queues instead (broker/topic/route.h). */
+ * - For an exchange, a ROUTE record lists the receiving queues instead (broker/topic/route.h). For any
+ *   other topic, it lists the bins that keep the message (broker/publish/unroutable.h). */
 #include "broker/topic/fanout.h"
 
 #include "base/mem.h"
 #include "broker/core/audit.h"
 #include "broker/core/internal.h"
+#include "broker/publish/unroutable.h"
 #include "broker/tenant/filter_pace.h"
 #include "broker/tenant/storage_quota.h"
 #include "broker/topic/archive.h"
@@ -29,7 +31,6 @@
 #include "queue/tenant/tenant.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
-#include "queue/trash/bin_notes.h"
 #include "rpc/declaration.h"
 #include "rpc/exchange.h"
 
@@ -486,6 +487,15 @@ reaches_quorum_queue(const struct broker *b, const struct leader_queue *lq)
     return false;
 }
 
+static bool
+has_receiver(const struct broker *b, const struct leader_queue *lq)
+{
+    for (uint32_t i = 0, count = receiver_count(b, lq); i < count; i++)
+        if (receiver_at(b, lq, i) != NULL)
+            return true;
+    return false;
+}
+
 void
 fanout_publish(struct broker *b,
                struct leader_queue *lq,
@@ -522,6 +532,8 @@ fanout_publish(struct broker *b,
     lq->fanout.matched_body = NULL;
     if (!is_exchange)
         p->order = leave_full_ones_behind(b, lq, tenant, &p->fields);
+    const bool has_route = is_exchange || (unroutable_concerns_topic(q) && !has_receiver(b, lq) &&
+                                           unroutable_route_topic(b, q, tenant, requested, body));
     if (p->fields.durability == 1 && reaches_quorum_queue(b, lq))
         p->fields.durability = 2; /* All copies share one record. */
     p->envelope = envelope_write(envelope, t->end.sequence, labels,
@@ -531,9 +543,9 @@ fanout_publish(struct broker *b,
     p->location = topic_next_location_within(t, max_bytes, p->fields.received_ms);
 
     batch_begin(b, p->fields.durability == 2);
-    if (is_exchange)
+    if (has_route)
         p->order = route_log(b, lq);
-    else
+    if (!is_exchange)
         add_matches(b, lq);
     p->encoded = batch_add(b, lq, &record);
     reply_log_add_body_ref(b, requested, p->encoded, p->fields.body_size);
@@ -594,8 +606,7 @@ expired_before(const struct broker *b, const struct queue *q)
         return 0;
     from_ms = import_earliest_archived_ms(q, from_ms);
     uint64_t end = min_u64(topic_seek(t, from_ms).position, retained_from(b, t, 0));
-    work_charge(b, b->state->trash.bins.count);
-    end = min_u64(end, trash_lags_start(q));
+    end = min_u64(end, bins_need_archive_from(b, q));
     /* The caller drops each segment that this loop passes, so none is passed twice. */
     for (uint32_t i = t->first; i < t->count && t->segments[i].start.position < end; i++) {
         const struct archive_segment *segment = &t->segments[i];

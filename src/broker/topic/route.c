@@ -380,7 +380,8 @@ route_log(struct broker *b, struct leader_queue *lq)
         const struct route_destination *d = route_destination(b, i);
         if (route_queue(b, i) == NULL)
             continue;
-        route_entry_put(&r->encoded, (struct route_entry){d->queue->number, d->delay_ms});
+        route_entry_put(&r->encoded,
+                        (struct route_entry){d->queue->number, .delay_ms = d->delay_ms});
         order = max_u64(order, d->queue->next_order);
     }
     if (r->encoded.size == 0)
@@ -395,14 +396,12 @@ route_log(struct broker *b, struct leader_queue *lq)
 }
 
 void
-route_set_queues(struct broker *b, struct queue *const *queues, uint32_t count)
+route_set(struct broker *b, const struct route_destination *destinations, uint32_t count)
 {
     struct router *r = b->router;
     r->destinations.size = r->kept * sizeof(struct route_destination);
     r->latest = (struct route){.first = r->kept, .count = count, .copies = count};
-    for (uint32_t i = 0; i < count; i++)
-        bytes_put(&r->destinations, &(struct route_destination){.queue = queues[i]},
-                  sizeof(struct route_destination));
+    bytes_put(&r->destinations, destinations, count * sizeof *destinations);
 }
 
 void

@@ -42,7 +42,10 @@ void route_count_missing(struct broker *b, struct slice name);
 
 struct route_destination {
     struct queue *queue;
-    uint32_t delay_ms; /* The delay of the copy in a holding queue, and otherwise 0. */
+    union {
+        uint32_t delay_ms; /* The delay of the copy in a holding queue, and otherwise 0. */
+        uint32_t form;     /* See struct route_entry. */
+    };
     enum failure code; /* 0 if the queue gets a copy, or else the reason. */
 };
 
@@ -93,8 +96,8 @@ struct admission_result route_result(const struct broker *b);
 const struct route *route_latest(const struct broker *b);
 /* Returns true if topic_has_revoked_route() is true for a topic that route_check() has just visited. */
 bool route_has_revoked_part(const struct broker *b);
-/* Replaces the latest route with one that gives a copy to each of these queues. */
-void route_set_queues(struct broker *b, struct queue *const *queues, uint32_t count);
+/* Replaces the latest route with one that gives a copy to each of these destinations. */
+void route_set(struct broker *b, const struct route_destination *destinations, uint32_t count);
 /* Sets `failed` of the latest route to NULL. An admission that ends before its walk leaves it so. */
 void route_clear_failed(struct broker *b);
 /* Returns destination i, also if its queue gets no copy. */

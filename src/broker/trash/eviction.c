@@ -8,6 +8,7 @@
 #include "queue/trash/bin_notes.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* --- Choosing --- */
@@ -48,25 +49,49 @@ eviction_rank(struct broker *b, const struct queue *bin)
                                             : RANK_ORDERED;
 }
 
+static int
+compare_candidates_cb(const void *left, const void *right)
+{
+    const struct eviction_candidate *x = left, *y = right;
+    int order =
+        x->rank != y->rank ? compare_u64(x->rank, y->rank) : compare_u64(x->count, y->count);
+    return order != 0 ? order : compare_u64(x->bin->number, y->bin->number);
+}
+
+static struct eviction_candidate
+candidate_of(struct broker *b, const struct queue *bin)
+{
+    return (struct eviction_candidate){bin, eviction_rank(b, bin), eviction_count_messages(bin)};
+}
+
 const struct queue *
 eviction_choose(struct broker *b, bool (*is_candidate)(const struct queue *bin))
 {
-    const struct queue *victim = NULL;
-    enum bin_rank lowest = RANK_RESTORING;
-    uint64_t fewest = 0;
+    struct eviction_candidate victim = {};
     BIN_FOREACH (bin, b->state) {
         if (!is_candidate(bin))
             continue;
-        enum bin_rank rank = eviction_rank(b, bin);
-        uint64_t count = eviction_count_messages(bin);
-        if (rank < lowest || (rank == lowest && count < fewest)) {
-            victim = bin;
-            lowest = rank;
-            fewest = count;
-        }
+        const struct eviction_candidate c = candidate_of(b, bin);
+        if (c.rank != RANK_RESTORING &&
+            (victim.bin == NULL || compare_candidates_cb(&c, &victim) < 0))
+            victim = c;
     }
     work_charge(b, b->state->trash.bins.count * WORK_VISIT_STEPS / 8);
-    return victim;
+    return victim.bin;
+}
+
+size_t
+eviction_sort(struct broker *b,
+              bool (*is_candidate)(const struct queue *bin),
+              struct eviction_candidate ret_candidates[TRASH_BINS_MAX])
+{
+    size_t count = 0;
+    BIN_FOREACH (bin, b->state)
+        if (is_candidate(bin) && eviction_rank(b, bin) != RANK_RESTORING)
+            ret_candidates[count++] = candidate_of(b, bin);
+    qsort(ret_candidates, count, sizeof *ret_candidates, compare_candidates_cb);
+    work_charge(b, b->state->trash.bins.count * WORK_VISIT_STEPS / 2);
+    return count;
 }
 
 /* --- Reporting --- */

@@ -22,6 +22,12 @@ enum bin_rank {
     RANK_RESTORING, /* A running restore needs the bin, so no bound takes it. */
 };
 
+struct eviction_candidate {
+    const struct queue *bin;
+    enum bin_rank rank;
+    uint64_t count;
+};
+
 /* The broker's state for this module. */
 struct evictions {
     /* False if bin.is_restoring may be outdated. Clear it before each use of this module. */
@@ -46,6 +52,12 @@ enum bin_rank eviction_rank(struct broker *b, const struct queue *bin);
  * that is_candidate() accepts. Returns NULL if there is none, or if a restore needs them all. */
 const struct queue *eviction_choose(struct broker *b,
                                     bool (*is_candidate)(const struct queue *bin));
+
+/* Stores all bins that is_candidate() accepts and no restore needs, in the order in which
+ * eviction_choose() would return them. Returns their number. */
+size_t eviction_sort(struct broker *b,
+                     bool (*is_candidate)(const struct queue *bin),
+                     struct eviction_candidate ret_candidates[TRASH_BINS_MAX]);
 
 /* Notes that `count` messages of a bin are lost early. `bound` is the static name of the reason. */
 void eviction_note(struct broker *b, const struct queue *bin, uint64_t count, const char *bound);

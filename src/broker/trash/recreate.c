@@ -17,7 +17,9 @@
 #include "broker/tenant/access.h"
 #include "broker/tenant/authz.h"
 #include "broker/tenant/quota.h"
+#include "queue/message/keys.h"
 #include "queue/metadata.h"
+#include "queue/task.h"
 #include "queue/tenant/access.h"
 
 #include <stdio.h>
@@ -291,6 +293,9 @@ create_source(struct broker *b, const struct queue *bin, struct recreation *r)
     if (source.queue.is_dedicated)
         source.queue.settings[SETTING_DEAD_LETTER_QUEUE] = create(b, r, &reader.part)->number;
     const struct queue *q = create(b, r, &source);
+    /* Publishes can arrive between the steps, before the restore's task reserves these numbers. */
+    if (keys_keep_order(q))
+        state_queue(b->state, q->number)->next_order = UNDO_ORDERS;
     audit_creation(b, q);
     (void)exchange_ensure_holding(b, q);
     check_target(b, r, &source, q);
@@ -308,7 +313,6 @@ create_source(struct broker *b, const struct queue *bin, struct recreation *r)
 static const char *
 missing_end(const struct broker *b, struct slice name)
 {
-    work_charge(b, WORK_VISIT_STEPS * b->state->trash.bins.count);
     return trash_find_definition(b->state, name) != NULL ? END_IS_IN_TRASH : END_IS_GONE;
 }
 

@@ -1,11 +1,14 @@
 /* Visits all bins in each step. Their number is bounded, and a step runs at most every STEP_MS. */
 #include "broker/trash/trash_bounds.h"
 
+#include "base/mem.h"
 #include "broker/backlog/page_records.h"
 #include "broker/core/audit.h"
 #include "broker/core/internal.h"
 #include "broker/lifecycle/grants.h"
 #include "queue/tenant/access.h"
+#include "queue/topic/subscription.h"
+#include "queue/trash/bin_notes.h"
 #include "queue/trash/definition.h"
 
 #include <stdlib.h>
@@ -14,9 +17,8 @@
 #define STEP_MS                 20
 /* The manifest entries of the trash and its definitions may each use this part of the memory budget. */
 #define MANIFEST_MEMORY_DIVISOR 16
-/* A deletion fills two bins for its queue and two for that queue's NAME.dlq. */
-#define REMOVAL_BINS_MAX        4
-#define EMPTY_BINS_AT_ONCE      64
+#define EVICTIONS_AT_ONCE       64
+#define EMPTY_BINS_AT_ONCE      512
 /* Queues may take this part of the margin before a disk counts as full (replica/space.c). */
 #define GROWTH_MARGIN_DIVISOR   16
 
@@ -53,6 +55,20 @@ void
 trash_drop_lost_segment(struct broker *b, const struct queue *bin, uint64_t segment)
 {
     evict_segments(b, bin, &segment, 1, "lost-file");
+}
+
+uint64_t
+bins_need_archive_from(const struct broker *b, const struct queue *topic)
+{
+    uint64_t start = TOPIC_NOT_NEEDED;
+    work_charge(b, b->state->trash.bins.count);
+    BIN_FOREACH (bin, b->state)
+        for (uint32_t i = 0; i < bin_notes(bin)->lag_count; i++) {
+            const struct bin_lag *lag = bin_notes(bin)->lags[i];
+            if (lag->topic == topic->number && lag->cursor.sequence < lag->taken_end)
+                start = min_u64(start, lag->cursor.position);
+        }
+    return start;
 }
 
 /* --- Whole bins --- */
@@ -107,6 +123,7 @@ static bool
 visit_bins(struct broker *b, uint64_t *ret_empty)
 {
     *ret_empty = 0;
+    b->trash_bounds.empty_from = 0;
     for (struct queue *bin = trash_bin_from(b->state, 0), *next; bin != NULL; bin = next) {
         next = trash_bin_after(bin);
         if (!work_may_continue(b))
@@ -121,18 +138,30 @@ visit_bins(struct broker *b, uint64_t *ret_empty)
     return true;
 }
 
-/* Deletes the `count` oldest bins without messages. */
+/* Deletes the `count` oldest bins without messages. Between two steps, it passes each bin only once. */
 static void
 delete_empty_bins(struct broker *b, uint64_t count)
 {
-    for (struct queue *bin = trash_bin_from(b->state, 0), *next; bin != NULL && count > 0;
-         bin = next) {
+    for (struct queue *bin = trash_bin_from(b->state, b->trash_bounds.empty_from), *next;
+         bin != NULL && count > 0; bin = next) {
         next = trash_bin_after(bin);
+        b->trash_bounds.empty_from = bin->number + 1;
         if (!has_messages(bin)) {
             trash_delete_bin(b, bin);
             count--;
         }
     }
+}
+
+/* Deletes up to EVICTIONS_AT_ONCE of the bins with messages that exceed TRASH_BINS_KEPT. */
+static void
+evict_excess_bins(struct broker *b)
+{
+    struct eviction_candidate *all = mem_alloc(TRASH_BINS_MAX * sizeof *all);
+    const uint64_t excess = excess_u64(eviction_sort(b, has_messages, all), TRASH_BINS_KEPT);
+    for (uint64_t i = 0; i < min_u64(excess, EVICTIONS_AT_ONCE); i++)
+        evict_bin(b, all[i].bin, "bins");
+    mem_free(all);
 }
 
 /* Deletes the candidates of the lowest rank. The shortage can end before the next step takes more. */
@@ -327,7 +356,7 @@ step(struct broker *b)
     while (work_may_continue(b)) {
         const struct usage usage = usage_from(b, RANK_DROPPED);
         if (usage.bins > TRASH_BINS_KEPT)
-            evict_bin(b, eviction_choose(b, has_messages), "bins");
+            evict_excess_bins(b);
         else if (usage.file_bytes > max_bytes)
             drop_oldest_segments(b, usage.file_bytes - max_bytes, true);
         else if (usage.segments > max_segments(b))
@@ -349,7 +378,8 @@ trash_bounds_tick(struct broker *b)
         return;
     work_start(b, WORK_STORAGE, "trash");
     b->state->trash.is_changed = false;
-    notify_ended_queues(b);
+    if (b->state->trash.ended_count > 0)
+        notify_ended_queues(b);
     bounds->evictions.has_marks = false;
     bounds->has_work = !step(b);
     eviction_report(b);
@@ -368,21 +398,20 @@ trash_bounds_deadline_ms(const struct broker *b)
 /* --- Purges and deletions --- */
 
 /* Many bins can appear between two steps, and a removal that finds no bin is final. A quarter of the
- * numbers therefore stays free. */
+ * numbers therefore stays free. Each scan frees enough of them for many removals. */
 static void
 make_room(struct broker *b)
 {
     const struct state *s = b->state;
     if (s->trash.bins.count < trash_bins_max(s) / 4 * 3)
         return;
-    b->trash_bounds.evictions.has_marks = false;
-    const uint64_t excess = excess_u64(usage_from(b, RANK_DROPPED).bins, TRASH_BINS_KEPT);
-    const uint64_t count = min_u64(excess, REMOVAL_BINS_MAX);
-    for (uint64_t i = 0; i < count; i++)
-        evict_bin(b, eviction_choose(b, has_messages), "bins");
     uint64_t empty = 0;
     BIN_FOREACH (bin, s)
         empty += !has_messages(bin);
+    b->trash_bounds.evictions.has_marks = false;
+    if (s->trash.bins.count - empty > TRASH_BINS_KEPT)
+        evict_excess_bins(b);
+    b->trash_bounds.empty_from = 0;
     delete_empty_bins(b, min_u64(excess_u64(empty, TRASH_BINS_KEPT), EMPTY_BINS_AT_ONCE));
 }
 

@@ -31,6 +31,7 @@ struct trash_bounds {
     bool has_work;    /* True if the last step has ended before its work. */
     bool
         is_at_empty_bound; /* True if the last step has found TRASH_BINS_KEPT bins without messages. */
+    uint64_t empty_from; /* The search for the oldest such bin begins at this number. */
     /* The monotonic time from which the space of the fullest member is a bound, or 0 while the trash
      * fits into it. */
     uint64_t yield_ms;
@@ -68,6 +69,10 @@ void trash_prepare(struct broker *b, const struct queue *q, enum trash_cause cau
 
 /* Returns the effect of an arrival on the trash as it is now. Changes no replicated state. */
 struct trash_forecast trash_forecast(struct broker *b, const struct trash_arrival *arrival);
+
+/* Returns the archive position from which a topic keeps its messages beyond archive-days, because a
+ * purge or deletion has taken them as a lag. Returns TOPIC_NOT_NEEDED if there are none. */
+uint64_t bins_need_archive_from(const struct broker *b, const struct queue *topic);
 
 /* Drops a segment of a bin that no node has any more. */
 void trash_drop_lost_segment(struct broker *b, const struct queue *bin, uint64_t segment);

@@ -347,6 +347,8 @@ struct task_restore {
     uint64_t source_hash; /* The bin_source_hash() of the bins. */
     bool includes_dlq;    /* If set, the bins of the source's NAME.dlq fill the task's NAME.dlq. */
     uint32_t orderer;     /* Unless it is 0, the restore takes only the bins with this orderer. */
+    bool goes_first;      /* See queue_awaits_undo(). */
+    bool has_gap;         /* True if a part of a lag had left its archive. */
 };
 
 #define TASK_AS_OF_SINCE 2

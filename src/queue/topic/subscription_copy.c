@@ -136,25 +136,44 @@ route_is_valid(struct slice route)
     return count > 0 && reader_done(&r);
 }
 
+/* The copy of an exchange needs an origin if nothing else in it names that exchange. */
+static bool
+route_needs_origin(const struct queue *topic, const struct record_publish *publish)
+{
+    if (topic_is_exchange(topic))
+        return !attributes_have_exchange(publish->fields.attributes_kind);
+    struct reader r = reader_of(blob_slice(topic->topic->route));
+    for (struct route_entry entry; route_entry_next(&r, &entry);)
+        if (entry.form == FORM_SNS)
+            return true;
+    return false;
+}
+
 /* A listed queue can be missing only after an operator has skipped records. */
 static void
 deliver_route(struct state *s,
-              struct slice route,
+              const struct queue *topic,
               const struct record_publish *publish,
               void (*waits_cb)(void *ctx, struct message *m),
               void *ctx)
 {
-    struct reader r = reader_of(route);
+    struct reader r = reader_of(blob_slice(topic->topic->route));
     struct route_entry entry;
+    uint8_t envelope[ORIGIN_ENVELOPE_BYTES];
     struct record_publish copy = *publish;
     struct blob *blob = NULL;
+    if (route_needs_origin(topic, publish))
+        add_origin(&copy, topic, envelope);
     while (route_entry_next(&r, &entry)) {
         struct queue *q = state_queue(s, entry.queue);
         if (q == NULL || q->topic != NULL)
             continue;
         blob = blob == NULL ? message_blob_new(&copy, false) : blob_get(blob);
         set_delay(&copy, publish, q);
-        message_fields_raise_delay(&copy.fields, entry.delay_ms);
+        if (topic_is_exchange(topic))
+            message_fields_raise_delay(&copy.fields, entry.delay_ms);
+        else
+            copy.fields.form = entry.form % FORM_COUNT & LATE_MASK(FORM_COUNT - 1);
         struct message *m = queue_publish(s, q, &copy, blob);
         if (waits_cb != NULL)
             waits_cb(ctx, m);
@@ -172,11 +191,9 @@ subscriptions_deliver(struct state *s,
     uint8_t envelope[ORIGIN_ENVELOPE_BYTES];
     struct record_publish copy = *publish;
     if (t->route != NULL) {
-        /* A copy needs an origin if nothing else in it names its exchange. */
-        if (topic_is_exchange(topic) && !attributes_have_exchange(publish->fields.attributes_kind))
-            add_origin(&copy, topic, envelope);
-        deliver_route(s, blob_slice(t->route), &copy, waits_cb, ctx);
-        return;
+        deliver_route(s, topic, publish, waits_cb, ctx);
+        if (topic_is_exchange(topic))
+            return;
     }
     struct blob *blob = NULL;
     uint64_t fallbacks = 0;

@@ -113,7 +113,10 @@ struct subscription_fields {
 /* One copy in a ROUTE record. */
 struct route_entry {
     uint64_t queue;
-    uint32_t delay_ms; /* The minimum delay of this copy. */
+    union {
+        uint32_t delay_ms; /* For an exchange, the minimum delay of this copy. */
+        uint32_t form;     /* For any other topic, its enum delivery_form. The queue is a bin. */
+    };
 };
 
 #define ROUTE_ENTRY_BYTES 12 /* The maximum size of an encoded entry. */

@@ -73,6 +73,29 @@ bin_lag_count(const struct queue *bin)
 }
 
 uint64_t
+bin_trimmed_count(const struct queue *bin)
+{
+    const struct bin_notes *notes = bin_notes(bin);
+    uint64_t count = 0;
+    for (uint32_t i = 0; i < notes->lag_count; i++) {
+        const struct bin_lag *lag = notes->lags[i];
+        const uint64_t size = bin_lag_size(bin->state, lag), first = lag->cursor.sequence;
+        if (size > 0)
+            count += min_u64(
+                size,
+                topic_seek_sequence(state_queue(bin->state, lag->topic)->topic, first).sequence -
+                    first);
+    }
+    return count;
+}
+
+uint64_t
+bin_restorable_count(const struct queue *bin)
+{
+    return bin->counts.messages + bin_lag_count(bin) - bin_trimmed_count(bin);
+}
+
+uint64_t
 bin_taken_lag_count(const struct queue *bin)
 {
     const struct bin_notes *notes = bin_notes(bin);
@@ -83,19 +106,6 @@ bin_taken_lag_count(const struct queue *bin)
                          excess_u64(lag->taken_end, lag->cursor.sequence));
     }
     return count;
-}
-
-uint64_t
-trash_lags_start(const struct queue *topic)
-{
-    uint64_t start = TOPIC_NOT_NEEDED;
-    BIN_FOREACH (bin, topic->state)
-        for (uint32_t i = 0; i < bin_notes(bin)->lag_count; i++) {
-            const struct bin_lag *lag = bin_notes(bin)->lags[i];
-            if (lag->topic == topic->number && lag->cursor.sequence < lag->taken_end)
-                start = min_u64(start, lag->cursor.position);
-        }
-    return start;
 }
 
 static struct bin_lag *
@@ -199,9 +209,8 @@ bin_end_lags(struct state *s, struct slice queue)
         sub = subscription_next_of(sub);
     if (sub == NULL)
         return;
-    BIN_FOREACH (bin, s)
-        if (bin->bin->notes != NULL && slice_equal_text(queue, bin->bin->source_name))
-            end_lags_of_bin(s, bin, queue);
+    SOURCE_BIN_FOREACH (bin, s, queue)
+        end_lags_of_bin(s, bin, queue);
 }
 
 static uint64_t

@@ -62,12 +62,14 @@ uint64_t bin_lag_size(const struct state *s, const struct bin_lag *lag);
 /* Returns the total bin_lag_size() of a bin. */
 uint64_t bin_lag_count(const struct queue *bin);
 
+/* Returns the part of bin_lag_count() that has left its archives, and so cannot return. */
+uint64_t bin_trimmed_count(const struct queue *bin);
+
+/* Returns the number of the messages of the bin and its lags that can still return. */
+uint64_t bin_restorable_count(const struct queue *bin);
+
 /* Works like bin_lag_count(), but omits the messages that a topic has got since the deletion. */
 uint64_t bin_taken_lag_count(const struct queue *bin);
-
-/* Returns the archive position of the topic's first message that a purge or deletion has taken as a lag,
- * or TOPIC_NOT_NEEDED. */
-uint64_t trash_lags_start(const struct queue *topic);
 
 /* Returns the first lag of the bin that a restore can copy into q, or NULL. q must have the name of the
  * bin's source, and a subscription to the lag's topic. */

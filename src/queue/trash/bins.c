@@ -76,11 +76,35 @@ compare_keys(const struct tree_node *a, const struct tree_node *b)
                       : compare_u64(CONTAINER_OF(b, struct queue, in_names)->number, q->number);
 }
 
+struct source_place {
+    struct slice name;
+    uint64_t number;
+};
+
+static int
+compare_with_source(const void *wanted, const struct tree_node *node)
+{
+    const struct source_place *place = wanted;
+    const struct bin *bin = CONTAINER_OF(node, struct bin, in_sources);
+    int order = slice_compare(place->name, slice_from_text(bin->source_name));
+    return order != 0 ? order : compare_u64(place->number, bin->queue->number);
+}
+
+static int
+compare_sources(const struct tree_node *a, const struct tree_node *b)
+{
+    const struct bin *x = CONTAINER_OF(a, struct bin, in_sources);
+    const struct bin *y = CONTAINER_OF(b, struct bin, in_sources);
+    int order = strcmp(x->source_name, y->source_name);
+    return order != 0 ? order : compare_u64(x->queue->number, y->queue->number);
+}
+
 void
 trash_init(struct state *s)
 {
     tree_init(&s->trash.bins, queue_compare_numbers);
     tree_init(&s->trash.by_key, compare_keys);
+    tree_init(&s->trash.by_source, compare_sources);
     s->trash.next_number = BIN_FIRST_NUMBER;
 }
 
@@ -90,6 +114,8 @@ trash_index_bin(struct state *s, struct queue *bin)
     uint64_t sign = bin->is_deleted ? UINT64_MAX : 1;
     (bin->is_deleted ? tree_remove : tree_insert)(&s->trash.bins, &bin->in_numbers);
     (bin->is_deleted ? tree_remove : tree_insert)(&s->trash.by_key, &bin->in_names);
+    (bin->is_deleted ? tree_remove : tree_insert)(&s->trash.by_source, &bin->bin->in_sources);
+    s->trash.ended_count += sign * (bin->bin->cause == TRASH_ENDED);
     s->trash.segments += sign * bin->segments.count;
     s->trash.file_bytes += sign * bin->counts.segment_bytes;
     s->trash.definition_bytes += sign * bin_definition_bytes(bin);
@@ -105,6 +131,7 @@ bin_new(struct state *s, uint64_t number, const struct bin *fields, struct slice
                                                           slice_from_text(plain), false, stored));
     q->bin = mem_calloc(1, sizeof *q->bin + source_name.size + 1);
     *q->bin = *fields;
+    q->bin->queue = q;
     memcpy(q->bin->source_name, source_name.data, source_name.size);
     q->tenant = tenant_get(s->trash.tenant);
     q->stops_ttl = true;
@@ -135,6 +162,15 @@ struct queue *
 trash_bin_from(const struct state *s, uint64_t number)
 {
     return bin_at(tree_lower(&s->trash.bins, &number, false, compare_with_number));
+}
+
+struct queue *
+trash_source_bin_from(const struct state *s, struct slice name, uint64_t number)
+{
+    const struct tree_node *node = tree_lower(
+        &s->trash.by_source, &(struct source_place){name, number}, false, compare_with_source);
+    const struct bin *bin = node == NULL ? NULL : CONTAINER_OF(node, struct bin, in_sources);
+    return bin != NULL && slice_equal_text(name, bin->source_name) ? bin->queue : NULL;
 }
 
 struct queue *
@@ -179,18 +215,25 @@ bins_find_open(const struct state *s, const struct bin_key *key, uint64_t now_ms
 }
 
 struct queue *
+bins_find_deletion(const struct state *s, uint64_t source)
+{
+    for (enum trash_cause cause = TRASH_DELETED; cause <= TRASH_ENDED; cause++) {
+        const struct bin_key key = {.source = source, .cause = cause};
+        const struct tree_node *node = tree_lower(&s->trash.by_key, &key, false, compare_with_key);
+        if (node != NULL && compare_with_key(&key, node) == 0)
+            return CONTAINER_OF(node, struct queue, in_names);
+    }
+    return NULL;
+}
+
+struct queue *
 origin_source_queue(const struct state *s, uint64_t number)
 {
     if (number == 0)
         return NULL;
     struct queue *q = state_queue(s, number);
-    for (enum trash_cause cause = TRASH_DELETED; q == NULL && cause <= TRASH_ENDED; cause++) {
-        const struct bin_key key = {.source = number, .cause = cause};
-        const struct tree_node *node = tree_lower(&s->trash.by_key, &key, false, compare_with_key);
-        if (node != NULL && compare_with_key(&key, node) == 0)
-            q = bin_restored_queue(CONTAINER_OF(node, struct queue, in_names));
-    }
-    return q;
+    const struct queue *bin = q == NULL ? bins_find_deletion(s, number) : NULL;
+    return bin != NULL ? bin_restored_queue(bin) : q;
 }
 
 bool
@@ -243,6 +286,7 @@ trash_find_fault(const struct state *s)
     uint64_t segments = 0;
     uint64_t file_bytes = 0;
     uint64_t definition_bytes = 0;
+    uint64_t ended_count = 0;
     BIN_FOREACH (bin, s) {
         const char *fault = find_bin_fault(s, bin);
         if (fault != NULL)
@@ -250,9 +294,12 @@ trash_find_fault(const struct state *s)
         segments += bin->segments.count;
         file_bytes += bin->counts.segment_bytes;
         definition_bytes += bin_definition_bytes(bin);
+        ended_count += bin->bin->cause == TRASH_ENDED;
     }
     return segments == s->trash.segments && file_bytes == s->trash.file_bytes &&
                    definition_bytes == s->trash.definition_bytes &&
+                   ended_count == s->trash.ended_count &&
+                   s->trash.by_source.count == s->trash.bins.count &&
                    s->trash.bins.count <= trash_bins_max(s) &&
                    s->trash.by_key.count == s->trash.bins.count && tree_check(&s->trash.by_key)
                ? NULL

@@ -22,6 +22,10 @@ struct queue *bins_find_open(const struct state *s, const struct bin_key *key, u
 struct queue *
 bins_open_for(struct state *s, const struct queue *q, enum trash_cause cause, bool is_dead);
 
+/* Returns the bin of the waiting messages that the deletion or end of the queue with this number has
+ * left, or NULL. */
+struct queue *bins_find_deletion(const struct state *s, uint64_t source);
+
 /* Creates the bin of trash_sequel_bin(), unless there are too many bins. */
 void bins_create_sequel(struct state *s, const struct queue *deletion);
 

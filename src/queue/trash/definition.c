@@ -2,7 +2,6 @@
 #include "queue/trash/definition.h"
 
 #include "base/crc32c.h"
-#include "filter/bindings.h"
 #include "queue/jobs/schedule.h"
 #include "queue/metadata.h"
 #include "queue/senders.h"
@@ -10,6 +9,7 @@
 #include "queue/tenant/tenant.h"
 #include "queue/topic/subscription.h"
 #include "queue/trash/bin_notes.h"
+#include "queue/trash/bins.h"
 #include "queue/undo_records.h"
 #include "queue/work_steps.h"
 
@@ -83,10 +83,8 @@ name_of_number(const struct state *s, uint64_t number)
     const struct queue *q = state_queue(s, number);
     if (q != NULL)
         return q->name;
-    BIN_FOREACH (bin, s)
-        if (bin->bin->source == number)
-            return bin->bin->source_name;
-    return NULL;
+    q = bins_find_deletion(s, number);
+    return q != NULL ? q->bin->source_name : NULL;
 }
 
 static void
@@ -224,22 +222,24 @@ struct queue *
 trash_find_definition(const struct state *s, struct slice name)
 {
     struct queue *newest = NULL;
-    BIN_FOREACH (bin, s)
-        if (bin_awaits_restore(bin) && slice_equal_text(name, bin->bin->source_name))
+    SOURCE_BIN_FOREACH (bin, s, name)
+        if (bin_awaits_restore(bin))
             newest = bin;
     return newest;
 }
 
 bool
-bin_binding_matches(const struct queue *bin, struct slice topic, struct filter_view *view)
+bin_find_binding(const struct queue *bin,
+                 struct slice topic,
+                 struct subscription_options *ret_options)
 {
     DEFINITION_FOREACH(each, bin)
     {
-        const struct subscription_fields *binding = &each.part.binding;
         if (each.part.kind == PART_BINDING && slice_equal(each.part.name, topic) &&
-            slice_equal_text(binding->queue, bin->bin->source_name))
-            return binding->options.language == FILTER_BINDINGS &&
-                   bindings_match(binding->options.filter, view);
+            slice_equal_text(each.part.binding.queue, bin->bin->source_name)) {
+            *ret_options = each.part.binding.options;
+            return true;
+        }
     }
     return false;
 }

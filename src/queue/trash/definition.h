@@ -19,8 +19,6 @@
 
 #include <string.h>
 
-struct filter_view;
-
 /* Snapshots store these numbers. */
 enum part_kind {
     PART_QUEUE,    /* A queue or topic with its settings, passwords and metadata. */
@@ -122,8 +120,7 @@ bin_only_counts_missed(const struct queue *bin)
  * created from it, so that a repeated restore succeeds. */
 bool bin_is_spent(const struct queue *bin);
 
-/* Returns the newest bin that awaits the restore of the queue or topic with this stored name, or NULL.
- * Visits all bins. */
+/* Returns the newest bin that awaits the restore of the queue or topic with this stored name, or NULL. */
 struct queue *trash_find_definition(const struct state *s, struct slice name);
 
 /* Returns true if the deletion of q would leave a definition, provided that its cause is not
@@ -136,9 +133,11 @@ struct definition_reader definition_open(const struct queue *bin);
 /* Decodes the next part into r->part. Returns false at the end, or after it has set r->reader.bad. */
 bool definition_next(struct definition_reader *r);
 
-/* Returns true if the bin has a binding of its source to the topic with this stored name that matches
- * the message. Ignores the other filter languages. */
-bool bin_binding_matches(const struct queue *bin, struct slice topic, struct filter_view *view);
+/* Finds the subscription of the bin's source to the topic with this stored name. Returns false if there
+ * is none. The options borrow from the definition. */
+bool bin_find_binding(const struct queue *bin,
+                      struct slice topic,
+                      struct subscription_options *ret_options);
 
 /* Returns the part_key of the access key with this id as it is now. */
 struct part_key part_key_of(const struct state *s, struct slice id);

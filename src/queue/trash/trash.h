@@ -49,6 +49,8 @@ struct bin {
     uint64_t restored_to; /* The number of the queue that was created from the definition, or 0. */
     struct bin_notes *notes; /* See queue/trash/bin_notes.h. May be NULL. */
     /* The remaining numbers are not replicated. */
+    struct queue *queue; /* The bin itself. */
+    struct tree_node in_sources;
     struct bin_share account_shares[BIN_SHARES];
     struct bin_share key_shares[BIN_SHARES];
     bool is_changed;        /* Set when messages enter. The leader clears it. */
@@ -62,6 +64,11 @@ struct bin {
 #define BIN_FOREACH(bin, s) BIN_FOREACH_FROM(bin, s, 0)
 #define BIN_FOREACH_FROM(bin, s, number)                                                           \
     for (struct queue *bin = trash_bin_from(s, number); bin != NULL; bin = trash_bin_after(bin))
+
+/* Visits the bins whose source has this stored name, oldest first. */
+#define SOURCE_BIN_FOREACH(bin, s, name)                                                           \
+    for (struct queue *bin = trash_source_bin_from(s, name, 0); bin != NULL;                       \
+         bin = trash_source_bin_from(s, name, bin->number + 1))
 
 /* Visits all queues and then all bins. The body must not delete q. */
 #define QUEUE_AND_BIN_FOREACH(q, s)                                                                \
@@ -94,6 +101,9 @@ bool trash_accepts(const struct queue *q, enum trash_cause cause);
 
 /* Returns the bin with the lowest number that is at least `number`, or NULL. */
 struct queue *trash_bin_from(const struct state *s, uint64_t number);
+
+/* Works like trash_bin_from() for the bins whose source has this stored name. */
+struct queue *trash_source_bin_from(const struct state *s, struct slice name, uint64_t number);
 
 /* Returns the next newer bin, or NULL. */
 struct queue *trash_bin_after(const struct queue *bin);

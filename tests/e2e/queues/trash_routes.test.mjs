@@ -96,6 +96,27 @@ test("each deleted queue gets a copy, also behind another exchange, in a transac
   assert.deepEqual(await takeAll(ch, "right"), ["reaches right", "committed", "native"]);
 });
 
+test("a topic without an archive keeps what only deleted subscriptions would have received, in their forms", async () => {
+  await t.json("topic create bare archive-max-bytes=0");
+  const options = { red: "--prefix red", wrapped: "--prefix r --form sns", live: "--prefix red.live" };
+  for (const [name, more] of Object.entries(options)) await t.json(`subscription create ${name} --topic bare ${more}`);
+  const send = (subject) => t.json(`pub --topic bare --subject ${subject} ${subject}`);
+  await send("red.before");
+  const removals = [await remove("subscription delete red"), await remove("subscription delete wrapped")];
+  for (const subject of ["red.meanwhile", "rose", "blue", "red.live"]) await send(subject);
+  await t.failOver();
+  await send("red.later");
+  for (const { undo } of removals) await t.json(undo);
+  const bodies = async (name) => (await t.consume(name, (await t.show(name)).messages)).map(({ body }) => body);
+  assert.deepEqual(await bodies("red"), ["red.before", "red.meanwhile", "red.later"]);
+  assert.deepEqual(
+    (await bodies("wrapped"))
+      .map((body) => JSON.parse(body))
+      .map(({ Message, TopicArn }) => [Message, TopicArn.split(":").at(-1)]),
+    ["red.before", "red.meanwhile", "rose", "red.later"].map((body) => [body, "bare"]),
+  );
+});
+
 test("the undo returns the delayed and expired messages that were forwarded to the deleted queue", async () => {
   const ch = await open();
   await ch.assertExchange("later", "x-delayed-message", { arguments: { "x-delayed-type": "fanout" } });
@@ -153,6 +174,7 @@ for (const exchange of ["", "amq.direct", "jobs"]) {
       (await binsOf(source)).map(({ messages }) => messages),
       [1],
     );
+    assert.doesNotMatch(JSON.stringify([await t.json("topic list"), await t.json("archive status")]), /amq\.default/);
     await assert.rejects(publish(ch, "amq.default", "nobody", "third"));
   });
 }
@@ -223,10 +245,38 @@ test("a restore says so if a part of the lag has left the archive", async () => 
   const { undo } = await remove("msg purge trimmed");
   await t.json(`topic set ${topic} archive-max-bytes=0 --yes`);
   await until(async () => (await t.json(`topic show ${topic}`)).archive_bytes === 0);
+  assert.partialDeepStrictEqual(await binsOf("trimmed"), [{ messages: 2, missed: 4, incomplete: true }]);
+  const dryRun = await t.json(`${undo} --dry-run`);
+  assert.equal(dryRun.moved, 2);
+  assert.match(dryRun.definition_note, /4 messages of the lag cannot return/);
   const { code, out, err } = await t.ctl(undo);
   assert.notEqual(code, 0);
   assert.match(out + err, /2 of 6 messages/);
   assert.match(out + err, /trimmed from the archive/);
+});
+
+test("a restore still reports a trimmed lag after a failover", async () => {
+  const topic = await t.pair("gap", "max-messages=2");
+  await t.publish(topic, numbered(6));
+  await remove("msg purge gap");
+  await t.json(`topic set ${topic} archive-max-bytes=0 --yes`);
+  await t.publish(topic, numbered(2));
+  await remove("msg purge gap");
+  await until(async () => (await t.json(`topic show ${topic}`)).archive_bytes === 0);
+  const { task } = await t.json("trash restore gap --all --yes --no-wait");
+  await until(async () => (await binsOf("gap")).length === 1); // The second bin waits for a consumer.
+  await t.failOver();
+  await t.consume("gap", 4);
+  const { out, err } = await t.ctl(`task watch ${task}`);
+  assert.match(out + err, /trimmed from the archive/);
+});
+
+test("the question does not promise a lag that has left the archive", async () => {
+  const topic = await t.pair("behind");
+  await t.json("subscription pause behind");
+  await t.json(`topic set ${topic} archive-max-bytes=1 --yes`);
+  await t.publish(topic, numbered(5));
+  assert.doesNotMatch((await t.ctl("subscription delete behind --dry-run")).out, /the messages can be restored/);
 });
 
 test("the question counts the messages that cannot return", async () => {
@@ -235,6 +285,6 @@ test("the question counts the messages that cannot return", async () => {
   assert.match((await t.ctl("subscription delete counted --dry-run")).out, /returns what its topic has archived/);
   await t.json("topic set counted-topic archive-max-bytes=0 --yes");
   const { out } = await t.ctl("subscription delete counted --dry-run");
-  assert.match(out, /What a topic without an archive gets meanwhile is not kept/);
+  assert.match(out, /is kept too, but not a message that reaches another queue/);
   assert.doesNotMatch(out, /has archived/);
 });

@@ -59,8 +59,9 @@ deleted_see_deletion(struct object *q)
         return;
     add_route((struct binding){.to = q}, is_promised);
     EACH_IN (b, model.bindings) {
-        if (b->to == q && b->from->name[0] != 't')
-            add_route(*b, is_promised);
+        if (b->to == q)
+            add_route(*b, is_promised && !b->is_paused && !b->was_resumed &&
+                              !script_is_subscriber(q->name));
         EACH_ARCHIVED (a)
             if (b->to == q)
                 deleted_keep_lag(a, b, is_promised);

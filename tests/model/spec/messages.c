@@ -202,10 +202,10 @@ append(struct copy *c)
                 *job = pending_job(c->queue, c->source == NULL ? c->content.job : 0);
     REQUIRE(job == NULL || c->state == DEAD || model.now_ms >= deletion_time_of(job), "Faithful",
             "%s has two pending jobs with the id of message %u", c->queue->name, SERIAL(c));
-    while (*last != NULL)
+    while (*last != NULL && (!c->goes_first || (*last)->goes_first))
         last = &(*last)->next;
+    c->next = *last;
     *last = c;
-    c->next = NULL;
 }
 
 static void
@@ -241,6 +241,8 @@ see_arrival(struct object *q, const struct observation *o)
                                q->settings[MAX_LENGTH_BYTES];
     REQUIRE(o->is_dead == (c->state == DEAD), "Faithful",
             "message %u has entered %s in the wrong state", o->serial, q->name);
+    undo_check_arrival(c, o);
+    c->goes_first = o->goes_first;
     append(c);
     order_enter(c, c->entry != NULL ? o->ready_ms : MAX_OF(o->ready_ms, model.now_ms));
     if (!o->is_dead)
@@ -332,6 +334,7 @@ see_assignment(struct copy *c, const struct observation *o)
     REQUIRE(!applies_limit || c->attempts_min < q->settings[MAX_DELIVERIES], "Honest",
             "message %u of %s was delivered beyond max-deliveries", SERIAL(c), q->name);
     c->is_for_active = q->settings[DISPATCH] == SINGLE_ACTIVE;
+    undo_check_delivery(c);
     unsigned withdrawn = withdrawn_check_delivery(c);
     if (c->content.m->key != '\0')
         check_key(c, withdrawn);
@@ -753,6 +756,7 @@ see_revival(struct copy *c, const struct observation *o)
     unlink_copy(c);
     c->state = WAITING;
     c->marks = c->source != NULL && c->source->tasks[DO_REDRIVE].is_running ? TO_REDRIVE : 0;
+    c->goes_first = false;
     append(c);
     /* A queue that holds a message for another one goes on holding it. */
     bool is_stopped = c->is_expiration_stopped;

@@ -315,6 +315,7 @@ model_end_line(uint64_t now_ms)
     trash_end_line();
     commands_skip_lags();
     deleted_end_line();
+    undo_end_line();
     if (line_is(l, "wait"))
         return;
     model.request_ms = now_ms;

@@ -88,7 +88,7 @@ is_idle(const struct consumer *consumer)
         (consumer->by == BY_AMQP10 && model.now_ms < consumer->settled_ms + ROUNDING_MS))
         return false;
     return consumer->is_ready && consumer->timeouts == 0 && held < limit && !q->is_paused &&
-           model.now_ms >= q->latest_hold_end_ms &&
+           !q->awaits_undo && model.now_ms >= q->latest_hold_end_ms &&
            (q->settings[DISPATCH] != SINGLE_ACTIVE ||
             (consumer_count(q) == 1 && model.now_ms >= session_end_of(q) + GRACE_MS &&
              model.now_ms >= q->takeover_ms));
@@ -153,8 +153,8 @@ unsigned
 receivable_serial(const struct object *q)
 {
     bool may_be_at_limit = model.prefetch_max_bytes < UNLIMITED && count_in(q, IN_FLIGHT) > 0;
-    if (q->is_paused || is_throttled(q) || model.has_shortage || may_be_at_limit ||
-        (model.has_paging && model.may_lack_memory))
+    if (q->is_paused || q->awaits_undo || is_throttled(q) || model.has_shortage ||
+        may_be_at_limit || (model.has_paging && model.may_lack_memory))
         return 0;
     EACH_COPY (c, q)
         if (has_been_ready_for(c, ROUNDING_MS) && expiry_of(c) > model.now_ms + GRACE_MS &&

@@ -110,6 +110,18 @@ owe(struct object *q, const struct content *content, enum cause cause)
     return *last = c;
 }
 
+/* A topic without an archive keeps no lag, so the trash keeps a message that enters no queue. That may
+ * also apply if the subscriptions of `queues` are behind. */
+static void
+keep_for_subscriptions(const struct object *topic,
+                       const struct content *c,
+                       uint32_t queues,
+                       bool is_certain)
+{
+    if (topic->exists && topic->settings[ARCHIVE_MAX_BYTES] == 0)
+        (void)deleted_keep_sent(c, topic, topic->bit, is_certain && queues == 0);
+}
+
 /* Creates the obligations of one message. A topic keeps its own, because a subscription can lag. */
 static void
 distribute(struct object *target,
@@ -334,6 +346,8 @@ publish_successor(const struct copy *c, uint64_t forwarding)
     successor.forwarding = forwarding;
     successor.last_step = step;
     distribute(c->queue->exchange, &successor, successor.route, NEVER, true);
+    if (c->queue->exchange->name[0] == 't')
+        keep_for_subscriptions(c->queue->exchange, &successor, 0, false);
 }
 
 /* --- Topics --- */
@@ -501,6 +515,8 @@ publish_see_occurrence(struct object *target, const struct observation *o)
     distribute(target, &c, "", NEVER, true);
     if (target->name[0] == 'x' && destinations(target, &c, "", &visited) == 0)
         (void)deleted_keep_sent(&c, target, visited, false);
+    if (target->name[0] == 't')
+        keep_for_subscriptions(target, &c, 0, false);
 }
 
 /* Several obligations can have one serial number. The highest rank is the most likely one. */
@@ -604,7 +620,12 @@ keep_unroutable(const struct content *c, struct object *target, bool is_certain)
 {
     uint32_t visited = 0;
     bool is_default = !script_is_topic(target->name);
-    if (target->name[0] == 't' || destinations(target, c, c->m->route, &visited) != 0)
+    const uint32_t queues = destinations(target, c, c->m->route, &visited);
+    if (target->name[0] == 't') {
+        keep_for_subscriptions(target, c, queues, is_certain);
+        return;
+    }
+    if (queues != 0)
         return;
     unsigned sent = deleted_keep_sent(c, target, visited, is_certain);
     if (sent == SENT_IS_KEPT || c->m->by != BY_AMQP091 || c->m->durability != 2 ||

@@ -175,7 +175,8 @@ struct copy {
     uint64_t retention_from_ms, ttl_end_ms;
     uint64_t entered_ms; /* Its acceptance or last restart. */
     bool has_migrated;
-    bool is_direct; /* It was published to its queue, possibly through the default exchange. */
+    bool goes_first; /* See observation.goes_first. While it is owed, true if it must. */
+    bool is_direct;  /* It was published to its queue, possibly through the default exchange. */
     bool is_expiration_stopped;
     /* Its priority in its queue, and the bounds of its place among the messages of that priority. */
     uint64_t priority, first_place, last_place;
@@ -241,6 +242,8 @@ struct object {
     char name[NAME_BYTES];
     uint32_t bit; /* Its bit in a set of objects. */
     bool exists, is_paused;
+    bool awaits_undo;  /* It is ordered, and the restore that has created it is running. */
+    bool may_end_wait; /* A limit may have stalled that restore. */
     uint64_t settings[SETTINGS];
     const struct key *creator;
 
@@ -665,6 +668,12 @@ void undo_forget(const struct object *o);
 /* Returns true if o is deleted, and the model can follow the restore of its definition. */
 bool undo_is_followed(const struct object *o);
 void undo_create(struct object *o);
+/* Returns true if q awaits its undo, and no limit can have stalled that. */
+bool undo_must_wait(struct object *q);
+/* Judges the place of an arriving message, and a delivery, in a queue that may await its undo. */
+void undo_check_arrival(const struct copy *c, const struct observation *o);
+void undo_check_delivery(const struct copy *c);
+void undo_end_line(void);
 
 /* --- trash.c --- */
 

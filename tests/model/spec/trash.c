@@ -232,6 +232,7 @@ restore(const struct trashed *t, struct object *to)
     restored->source = to == c->queue ? c->source : NULL;
     restored->is_expiration_stopped = to == c->queue && c->is_expiration_stopped;
     restored->due_ms = c->state == DEAD ? 0 : c->ready_ms;
+    restored->goes_first = undo_must_wait(to);
 }
 
 static bool

@@ -164,4 +164,47 @@ undo_create(struct object *o)
             q->has_lost_destination = false;
         }
     policies_follow(o);
+    o->awaits_undo = o->settings[KEY_MODE] == ORDERED;
+}
+
+/* --- The order of an ordered queue --- */
+
+bool
+undo_must_wait(struct object *q)
+{
+    q->may_end_wait |= is_limited(q) || q->settings[MAX_MESSAGES] < SERIAL_MAX ||
+                       MIN_OF(q->settings[MAX_LENGTH], q->settings[MAX_LENGTH_BYTES]) < UNLIMITED ||
+                       model.now_ms < model.disrupted_until_ms;
+    EACH_IN (k, model.keys) /* A restore charges each message to its publisher. */
+        q->may_end_wait |= k->has_quota;
+    return q->awaits_undo && q->tasks[DO_RESTORE].is_running && !q->may_end_wait;
+}
+
+void
+undo_check_arrival(const struct copy *c, const struct observation *o)
+{
+    REQUIRE(!o->goes_first || c->queue->awaits_undo, "Faithful",
+            "message %u has entered %s ahead of the others without an undo", o->serial,
+            c->queue->name);
+    REQUIRE(o->goes_first || !c->goes_first, "Faithful",
+            "the undo has put message %u behind the newer ones of %s", o->serial, c->queue->name);
+    REQUIRE(!o->goes_first || c->cause != PUBLISHED, "Faithful",
+            "the new message %u has entered %s among those of its undo", o->serial, c->queue->name);
+}
+
+void
+undo_check_delivery(const struct copy *c)
+{
+    REQUIRE(!undo_must_wait(c->queue), "Faithful",
+            "%s has delivered message %u before the end of its undo", c->queue->name,
+            c->content.m->serial);
+}
+
+void
+undo_end_line(void)
+{
+    EACH_OBJECT (q) {
+        q->awaits_undo &= q->tasks[DO_RESTORE].is_running;
+        (void)undo_must_wait(q);
+    }
 }

@@ -158,6 +158,7 @@ add_arrival(const struct queue *q, const struct listed *m, bool is_replayed)
 {
     struct change c = change_of(SAW_ARRIVAL, q, NULL, m);
     c.observation.is_replayed = is_replayed;
+    c.observation.goes_first = queue_awaits_undo(q) && m->order > 0 && m->order < UNDO_ORDERS;
     c.observation.is_volatile = m->is_volatile;
     c.observation.needs_sync = m->needs_sync;
     add(c);

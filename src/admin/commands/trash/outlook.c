@@ -65,8 +65,13 @@ count_unkept(const struct queue *q, enum trash_cause cause)
     for (; sub != NULL; sub = subscription_next_of(sub)) {
         bool stays = sub->fields.position.is_paused &&
                      (cause == TRASH_PURGED || sub->fields.options.outlives_queue);
-        if (!stays && (!bin_can_keep_lag(sub) || ++lags > BIN_LAGS_MAX))
+        if (stays)
+            continue;
+        const uint64_t first = sub->fields.position.cursor.sequence;
+        if (!bin_can_keep_lag(sub) || ++lags > BIN_LAGS_MAX)
             count += subscription_lag(sub);
+        else if (subscription_lag(sub) > 0) /* Its oldest part may have left the archive. */
+            count += topic_seek_sequence(sub->topic->topic, first).sequence - first;
     }
     return count;
 }
@@ -204,13 +209,12 @@ describe_queue(struct command *command, struct bytes *note, const struct removal
         return;
     if (note->size == 0)
         put_period(note, "the queue", removal);
-    if (!removal->is_dedicated)
+    if (!removal->is_dedicated || removal->has_unarchived_topic)
         bytes_put_text(note, ". What is sent to the queue meanwhile is kept too, but not a message "
                              "that reaches another queue");
-    if (removal->has_unarchived_topic)
-        bytes_put_text(note, ". What a topic without an archive gets meanwhile is not kept");
-    else if (removal->is_dedicated)
-        bytes_put_text(note, ". A restore also returns what its topic has archived meanwhile");
+    else
+        bytes_put_text(note, ". A restore also returns what its topic has archived meanwhile, "
+                             "while the archive has it");
 }
 
 static void
@@ -238,28 +242,24 @@ put_forecast(struct command *command,
     bytes_fini(&note);
 }
 
-static uint64_t
-count_restorable(const struct queue *bin)
-{
-    return bin->counts.messages + bin_lag_count(bin);
-}
-
 void
 command_put_earlier_bins(struct command *command,
                          struct json_writer *w,
                          const struct queue *bin,
                          struct bytes *text)
 {
-    struct bin_selection earlier = {
-        .last = bin->number - 1, .permissions = ACCESS_MANAGE, .admits_ordered = true};
+    struct bin_selection earlier = {.permissions = ACCESS_MANAGE, .admits_ordered = true};
     uint64_t bins = 0, messages = 0;
     (void)snprintf(earlier.sources[0], sizeof earlier.sources[0], "%s", bin->bin->source_name);
     if (name_is_topic(slice_from_text(bin->bin->source_name)))
         return;
-    SELECTED_BIN_FOREACH (q, command, &earlier) {
-        if (count_restorable(q) == 0)
+    SOURCE_BIN_FOREACH (q, bin->state, slice_from_text(bin->bin->source_name)) {
+        if (q->number >= bin->number || bin_restorable_count(q) == 0)
             continue;
-        messages += count_restorable(q);
+        earlier.first = earlier.last = q->number;
+        if (selected_bin_from(command, &earlier, 0) == NULL)
+            continue;
+        messages += bin_restorable_count(q);
         if (bins++ == 0) {
             json_object_begin(w, "earlier");
             json_array_begin(w, "bins");
@@ -269,7 +269,7 @@ command_put_earlier_bins(struct command *command,
             continue;
         json_put_string(w, NULL, q->name);
         bytes_printf(text, "%s %s (%" PRIu64 " %s)", bins > 1 ? "," : "", q->name,
-                     count_restorable(q), trash_cause_name(q->bin->cause));
+                     bin_restorable_count(q), trash_cause_name(q->bin->cause));
     }
     if (bins == 0)
         return;
@@ -289,7 +289,7 @@ is_of_removal(const struct queue *q, const struct removal *removal)
 {
     const struct bin *bin = q->bin;
     return (bin->source == removal->sources[0] || bin->source == removal->sources[1]) &&
-           bin->cause == removal->cause && (count_restorable(q) > 0 || bin_awaits_restore(q)) &&
+           bin->cause == removal->cause && (bin_restorable_count(q) > 0 || bin_awaits_restore(q)) &&
            (trash_keeps_notes(q->state) ? q->number >= removal->next_bin
                                         : q->created_ms + BIN_BULK_PERIOD_MS > removal->started_ms);
 }

@@ -12,6 +12,7 @@
 #include "base/text/plural.h"
 #include "broker/core/internal.h"
 #include "broker/trash/recreate.h"
+#include "queue/message/keys.h"
 #include "queue/metadata_fields.h"
 #include "queue/topic/subscription.h"
 #include "queue/trash/bin_notes.h"
@@ -29,8 +30,9 @@ struct restore {
     uint64_t home; /* The number of the bin that has or had the target's definition, or 0. */
     bool creates;  /* True if this command creates the target. */
     bool includes_dlq;
-    uint64_t first;  /* The start of search.bins before the search has advanced it. */
-    uint64_t undone; /* The number of the bin if --bin undoes a purge or deletion, or 0. */
+    uint64_t lag_count;     /* The messages of the selected lags that can return. */
+    uint64_t trimmed_count; /* The other messages of these lags. */
+    uint64_t undone;        /* The number of the bin if --bin undoes a purge or deletion, or 0. */
     char causes[CAUSES_BYTES]; /* The result of list_mixed_causes(). */
     struct recreation recreation;
 };
@@ -138,6 +140,18 @@ plan(const struct command *command, struct restore *r, const struct queue *first
         r->home = home->number;
 }
 
+/* Only an unfiltered restore to their own subscriptions copies the lags. */
+static void
+count_lags(const struct command *command, struct restore *r)
+{
+    if (command->options.filter != NULL || strcmp(r->target, r->search.bins.sources[0]) != 0)
+        return;
+    SELECTED_BIN_FOREACH (bin, command, &r->search.bins) {
+        r->lag_count += bin_lag_count(bin) - bin_trimmed_count(bin);
+        r->trimmed_count += bin_trimmed_count(bin);
+    }
+}
+
 /* Counts the selected messages by cause, as in "5 overflowed, 500 purged". The text is empty if all
  * have one cause. */
 static void
@@ -150,11 +164,12 @@ list_mixed_causes(const struct command *command,
     size_t size = 0;
     SELECTED_BIN_FOREACH (bin, command, bins) {
         /* What was sent to a deleted queue belongs to its deletion. */
-        if (!has_contents(bin) || (bin->bin->cause == TRASH_UNROUTABLE &&
-                                   !name_is_topic(slice_from_text(bin->bin->source_name))))
+        if (bin_restorable_count(bin) == 0 ||
+            (bin->bin->cause == TRASH_UNROUTABLE &&
+             !name_is_topic(slice_from_text(bin->bin->source_name))))
             continue;
         causes += messages[bin->bin->cause] == 0;
-        messages[bin->bin->cause] += bin->counts.messages + bin_lag_count(bin);
+        messages[bin->bin->cause] += bin_restorable_count(bin);
     }
     ret_text[0] = '\0';
     for (enum trash_cause cause = 0; causes > 1 && cause < TRASH_CAUSES; cause++)
@@ -258,6 +273,17 @@ put_definition(struct command *command, struct json_writer *w, const struct rest
     if (r->creates)
         bytes_printf(&note, "%s %s created again\n", r->target,
                      command->options.is_dry_run ? "would be" : "is");
+    const struct queue *target =
+        state_queue_by_name(command_state(command), slice_from_text(r->target));
+    if (target != NULL && queue_awaits_undo(target))
+        bytes_put_text(&note,
+                       "it is ordered, so it delivers nothing until its messages are back\n");
+    if (r->trimmed_count > 0)
+        bytes_printf(
+            &note,
+            "%" PRIu64
+            " message%s of the lag cannot return, because the topic's archive was trimmed\n",
+            r->trimmed_count, plural(r->trimmed_count));
     json_array_begin(w, "left_out");
     for (uint64_t i = 0; i < min_u64(done->left_out_count, LEFT_OUT_LISTED_MAX); i++) {
         const struct left_out *row = &done->left_out[i];
@@ -288,27 +314,14 @@ put_definition(struct command *command, struct json_writer *w, const struct rest
     command->text = note;
 }
 
-/* Only an unfiltered restore to their own subscriptions copies the lags. */
-static void
-count_lags(struct command *command, struct restore *r)
-{
-    const struct options *o = &command->options;
-    struct bin_selection bins = r->search.bins;
-    bins.first = r->first;
-    if (o->filter != NULL || strcmp(r->target, bins.sources[0]) != 0)
-        return;
-    SELECTED_BIN_FOREACH (bin, command, &bins)
-        r->search.count += bin_lag_count(bin);
-    if (o->count != 0)
-        r->search.count = min_u64(r->search.count, o->count);
-}
-
 static void
 reply_dry_run_cb(struct command *command)
 {
     struct restore *r = command->context;
     const struct bin_search *search = &r->search;
-    count_lags(command, r);
+    r->search.count += r->lag_count;
+    if (command->options.count != 0)
+        r->search.count = min_u64(r->search.count, command->options.count);
     struct json_writer w = command_begin_json(command);
     json_put_string(&w, "queue", search->bins.sources[0]);
     json_put_string(&w, "to", r->target);
@@ -392,6 +405,7 @@ restore_messages(struct command *command, const struct restore *r, const struct 
         .rate = (uint32_t)o->rate,
         .orderer = r->search.bins.orderer,
         .includes_dlq = r->includes_dlq,
+        .goes_first = r->creates && keys_keep_order(target) && task_by_age(target, 0) == NULL,
         .key = r->search.bulk.key,
         .max = (uint32_t)o->count,
         .match = r->search.bulk.match,
@@ -471,6 +485,7 @@ handle_trash_restore(struct command *command)
     plan(command, r, first);
     if (!admit(command, r))
         return;
+    count_lags(command, r);
     const struct state *s = command_state(command);
     const struct queue *home = state_queue(s, r->home);
     if (home != NULL && !r->creates && bin_awaits_restore(home))
@@ -488,7 +503,6 @@ handle_trash_restore(struct command *command)
     } else if (command_begin_op(command)) {
         const struct queue *target = state_queue_by_name(s, slice_from_text(r->target));
         r->search.bulk.move_to = target == NULL ? 0 : target->number;
-        r->first = r->search.bins.first;
         r->search.done_cb = reply_dry_run_cb;
         command_search_bins(command);
     }

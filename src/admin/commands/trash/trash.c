@@ -61,12 +61,13 @@ put_bin(struct json_writer *w, const struct state *s, const struct queue *q)
     json_put_string(w, "cause", trash_cause_name(bin->cause));
     json_put_bool(w, "dead", bin->is_dead);
     put_definition(w, q);
-    json_put_u64(w, "messages", q->counts.messages + bin_lag_count(q));
+    json_put_u64(w, "messages", bin_restorable_count(q));
     json_put_u64(w, "bytes", queue_resident_bytes(q) + q->counts.segment_bytes);
     json_put_u64(w, "created_ms", q->created_ms);
     json_put_u64(w, "ends_ms", q->created_ms + BIN_KEEP_MS);
-    json_put_bool(w, "incomplete", bin_missed(q) > 0);
-    json_put_u64(w, "missed", bin_missed(q));
+    const uint64_t missed = bin_missed(q) + bin_trimmed_count(q);
+    json_put_bool(w, "incomplete", missed > 0);
+    json_put_u64(w, "missed", missed);
     json_object_end(w);
 }
 
@@ -177,7 +178,7 @@ delete_bins(struct command *command, struct trash_context *context)
     struct broker *b = command_broker(command);
     const struct queue *bin = selected_bin_from(command, &search->bins, 0);
     SELECTED_BIN_FOREACH (each, command, &search->bins) {
-        search->count += each->counts.messages + bin_lag_count(each);
+        search->count += bin_restorable_count(each);
         context->definitions += bin_has_definition(each);
     }
     if (command->options.is_dry_run)
@@ -185,7 +186,7 @@ delete_bins(struct command *command, struct trash_context *context)
     while (bin != NULL) { /* bound: TRASH_BINS_MAX */
         uint64_t number = bin->number;
         batch_begin(b, true);
-        audit_trash_delete(b, bin, bin->counts.messages + bin_lag_count(bin));
+        audit_trash_delete(b, bin, bin_restorable_count(bin));
         trash_delete_bin(b, bin);
         bin = selected_bin_from(command, &search->bins, number + 1);
     }

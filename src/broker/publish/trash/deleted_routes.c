@@ -4,6 +4,7 @@
 
 #include "broker/core/internal.h"
 #include "filter/binding_index.h"
+#include "filter/bindings.h"
 #include "queue/snapshot/digest.h"
 #include "queue/topic/subscription.h"
 #include "queue/trash/definition.h"
@@ -13,7 +14,7 @@
 #define SPARE_BYTES   4096
 #define EXCHANGES_MAX 64 /* How many exchanges a search follows. */
 
-/* The name of a deleted queue, or of an exchange to which it was bound. */
+/* The name of a deleted queue, or of a topic to which it was bound. */
 struct entry {
     uint64_t name_hash;
     uint64_t bin;
@@ -36,7 +37,7 @@ index_bin(struct broker *b, const struct queue *bin)
     DEFINITION_FOREACH(each, bin)
     {
         work_charge(b, WORK_VISIT_STEPS);
-        if (each.part.kind == PART_BINDING && each.part.binding.options.language == FILTER_BINDINGS)
+        if (each.part.kind == PART_BINDING)
             add_entry(&b->deleted_routes, each.part.name, bin);
     }
 }
@@ -82,7 +83,24 @@ has_source(const struct deleted_route *route, const char *name)
     return false;
 }
 
-/* Adds the queue with this name if view is NULL, and otherwise the matching queues of this exchange. */
+/* As in a live subscription, a filter that no longer compiles lets every message pass. */
+static bool
+filter_passes(struct broker *b,
+              const struct subscription_options *options,
+              struct filter_view *view)
+{
+    if (options->language == FILTER_BINDINGS)
+        return bindings_match(options->filter, view);
+    if (options->language == FILTER_NONE)
+        return true;
+    work_charge(b, WORK_VISIT_STEPS * options->filter.size);
+    struct predicate *p = predicate_compile(options->language, options->filter, NULL);
+    const bool passes = predicate_matches(p, view);
+    predicate_free(p);
+    return passes;
+}
+
+/* Adds the queue with this name if view is NULL, and otherwise the matching queues of this topic. */
 static void
 search(struct broker *b, struct slice name, struct filter_view *view, struct deleted_route *route)
 {
@@ -96,10 +114,14 @@ search(struct broker *b, struct slice name, struct filter_view *view, struct del
         if (bin == NULL || !(view != NULL ? bin_has_definition(bin) : bin_awaits_restore(bin)))
             continue;
         work_charge(b, WORK_DECISION_STEPS);
-        if ((view != NULL ? bin_binding_matches(bin, name, view)
-                          : slice_equal_text(name, bin->bin->source_name)) &&
-            !has_source(route, bin->bin->source_name))
+        struct subscription_options options = {};
+        if ((view != NULL
+                 ? bin_find_binding(bin, name, &options) && filter_passes(b, &options, view)
+                 : slice_equal_text(name, bin->bin->source_name)) &&
+            !has_source(route, bin->bin->source_name)) {
+            route->forms[route->count] = (uint8_t)options.form;
             route->bins[route->count++] = bin;
+        }
     }
 }
 
@@ -108,6 +130,28 @@ deleted_route_add_name(struct broker *b, struct slice name, struct deleted_route
 {
     update_index(b);
     search(b, name, NULL, route);
+}
+
+void
+deleted_route_add_subscribed(struct broker *b,
+                             const struct queue *topic,
+                             struct filter_view *view,
+                             struct deleted_route *route)
+{
+    if (!deleted_routes_exist(b))
+        return;
+    search(b, slice_from_text(topic->name), view, route);
+    for (uint32_t i = 0; i < topic->topic->reader_count; i++) {
+        struct subscription *sub = topic->topic->readers[i];
+        const uint32_t at = route->count;
+        /* A subscription that is behind gets the message from the spool. */
+        if (sub->queue != NULL || sub->fields.position.is_behind ||
+            (sub->fields.options.language != FILTER_NONE && !subscription_matches(sub, view)))
+            continue;
+        search(b, sub->fields.queue, NULL, route);
+        if (route->count > at)
+            route->forms[at] = (uint8_t)sub->fields.options.form;
+    }
 }
 
 /* The exchanges that a message has passed, as in broker/topic/route.h. */

@@ -26,6 +26,7 @@ struct deleted_routes {
 struct deleted_route {
     uint32_t count;
     const struct queue *bins[DELETED_ROUTE_QUEUES];
+    uint8_t forms[DELETED_ROUTE_QUEUES]; /* The enum delivery_form of each queue's subscription. */
 };
 
 /* Returns false if no deleted queue can be found. */
@@ -40,6 +41,13 @@ void deleted_route_add_bound(struct broker *b,
                              const struct queue *exchange,
                              struct filter_view *view,
                              struct deleted_route *route);
+
+/* Adds the deleted queues to the route whose subscriptions to a topic that is no exchange would have
+ * matched. Such a subscription is either in the definition, or has outlived its queue. */
+void deleted_route_add_subscribed(struct broker *b,
+                                  const struct queue *topic,
+                                  struct filter_view *view,
+                                  struct deleted_route *route);
 
 /* Frees the index. */
 void deleted_routes_fini(struct deleted_routes *routes);
