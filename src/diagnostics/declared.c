@@ -9,7 +9,6 @@
 #include "protocol/content/content.h"
 #include "queue/policy.h"
 #include "queue/topic/topic.h"
-#include "queue/trash/definition.h"
 #include "rpc/declaration.h"
 
 #define ARGUMENTS_SHOWN_BYTES 1024
@@ -196,22 +195,6 @@ declared_put_alias(struct json_writer *w, const char *key, const struct queue *q
 {
     if (has_alias(q))
         json_put_text(w, key, declared_name(q));
-}
-
-struct slice
-declared_find_alias(const struct state *s, struct slice stored)
-{
-    const struct slice own = virtual_host_split(stored).name;
-    const struct queue *q = state_queue_by_name(s, stored);
-    struct slice name = own;
-    if (q != NULL) {
-        name = declared_name(q);
-    } else if ((q = trash_find_definition(s, stored)) != NULL) {
-        struct definition_reader first = definition_open(q);
-        if (definition_next(&first))
-            name = metadata_original_name(first.part.queue.metadata, stored);
-    }
-    return slice_equal(name, own) ? slice_from_text("") : name;
 }
 
 static void

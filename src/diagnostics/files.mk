@@ -23,5 +23,6 @@ src_diagnostics_libdiagnostics_a_SOURCES = \
 	src/diagnostics/subscriptions.c \
 	src/diagnostics/subscriptions.h \
 	src/diagnostics/waits.c src/diagnostics/waits.h \
+	src/diagnostics/trash/alias.c \
 	src/diagnostics/trash/unroutable.c src/diagnostics/unroutable.h \
 	src/diagnostics/walk.c src/diagnostics/walk.h
