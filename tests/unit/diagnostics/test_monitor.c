@@ -273,6 +273,24 @@ set_phase(enum fence_phase phase)
     pass(0);
 }
 
+START_TEST(a_frequent_kind_of_problem_is_counted_and_hides_no_other_kind)
+{
+    for (int i = 0; i < 76; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "wide%d", i);
+        create_queue(&w, name);
+        rejections_add(w.b, state_queue_by_name(w.state, slice_from_text(name)), NULL,
+                       FAILURE_PRIORITY, 1);
+    }
+    send_many(&w, 1);
+    broker_pause_queue(w.b, world_queue(&w), true);
+    pass(1000);
+    report_problems(new_report(), NULL, NULL);
+    expect("'problem_count':77,'further_problems':[{'kind':'paused'");
+    expect("'queues_by_problem':{'publishes-rejected':76,'paused':1}");
+}
+END_TEST
+
 START_TEST(a_move_that_stays_in_one_phase_is_reported)
 {
     send_many(&w, 1);
@@ -997,6 +1015,7 @@ suite_monitor(void)
     tcase_add_loop_test(tc, an_unresponsive_consumer_is_a_problem_until_it_answers_or_leaves,
                         RPC_CLOSED, RPC_PROGRESS + 1);
     tcase_add_test(tc, one_failing_message_is_a_warning_until_it_is_dead_lettered);
+    tcase_add_test(tc, a_frequent_kind_of_problem_is_counted_and_hides_no_other_kind);
     tcase_add_test(tc, a_move_that_stays_in_one_phase_is_reported);
     tcase_add_test(tc, an_import_with_all_its_messages_is_not_stalled_while_another_one_advances);
     tcase_add_test(tc, a_queue_that_awaits_its_turn_in_a_move_is_stalled_only_when_the_move_stops);
