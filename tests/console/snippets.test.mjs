@@ -141,3 +141,13 @@ for (const host of ["", "shop.eu~"]) {
     }
   });
 }
+
+it("the connection code runs if the console is open at an IP address", async (t) => {
+  const target = queue("shop.eu~by-address");
+  tab = await Tab.open(browser, cluster.info.nodes[0].admin.replace("localhost", "127.0.0.1"));
+  await tab.signIn(cluster.info.access_key);
+  await tab.visit(target.path, "Connect");
+  await tab.click("Connect");
+  await tab.sees("127.0.0.1");
+  for (const client of CLIENT_NAMES) await t.test(client, () => follow(client, target));
+});
