@@ -194,6 +194,8 @@ test("an older format version stores neither a hash nor a wider id", async () =>
   const file = exportOf(user("late"));
   assert.match(await apply(file), /skip user 'late': .*'holdfastctl cluster format-version 3'/);
   assert.match((await t.ctl("key create a@b --allow jobs:publish")).err, /higher format version/);
+  const broker = t.cluster.info.nodes[0].amqp_login.replace("//", "//late:secret@");
+  await t.refused(7, /run 'holdfastctl cluster format-version 3'/, `migrate from ${broker} --yes`);
   await t.json("cluster format-version 3");
   await apply(file);
   await logIn("late");
