@@ -171,9 +171,9 @@ explain_status(const struct options *o,
                         "tag management and access to the virtual host",
                         url, b->user);
     return ctl_fail(o,
-                    status == 404   ? CTL_NOT_FOUND
-                    : status >= 500 ? CTL_UNREACHABLE
-                                    : CTL_FAILED,
+                    status == 404 || status == 405 ? CTL_NOT_FOUND
+                    : status >= 500                ? CTL_UNREACHABLE
+                                                   : CTL_FAILED,
                     "%s replies with HTTP status %ld: check the virtual host and --management", url,
                     status);
 }

@@ -46,7 +46,7 @@ void foreign_broker_put_escaped(struct bytes *out, const char *text);
 
 /* Sends GET for `path`, such as "/api/overview", to the management API, and replaces `body` with the
  * reply. Returns CTL_DONE for the status 200. Otherwise prints an error, unless ctl_silence() is in
- * effect, and returns CTL_DENIED for 401 and 403, CTL_NOT_FOUND for 404, or another exit code. */
+ * effect, and returns CTL_DENIED for 401 and 403, CTL_NOT_FOUND for 404 and 405, or another code. */
 enum ctl_exit foreign_broker_get(const struct options *o,
                                  const struct foreign_broker *b,
                                  const char *path,
