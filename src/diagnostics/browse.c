@@ -313,6 +313,36 @@ browse_put_page(struct json_writer *w,
 
 /* --- One message --- */
 
+const char *
+browse_put_preview(struct json_writer *w,
+                   const struct broker *b,
+                   const struct queue *q,
+                   const struct message *m)
+{
+    const enum browse_state state = state_of(q, m, broker_cluster_time_ms(b));
+    struct decoded o;
+    decoded_init(&o, b, m);
+    put_fields(w, q, &o, state);
+    put_body(w, &o.description, PREVIEW_BYTES);
+    description_fini(&o.description);
+    return STATE_NAMES[state];
+}
+
+bool
+browse_is_named(const struct broker *b, const struct message *m, struct slice text)
+{
+    uint8_t buffer[PUBLISHER_ID_BYTES];
+    const struct slice name =
+        m->fields.job_size > 0 ? job_id_text(message_job_id(m)) : outcome_publisher_id(m, buffer);
+    struct description d;
+    if (name.size > 0)
+        return slice_equal(name, text);
+    match_describe(b, m, &d);
+    const bool is_body = slice_equal(d.body, text);
+    description_fini(&d);
+    return is_body;
+}
+
 static void
 put_attributes(struct json_writer *w, const struct description *d)
 {

@@ -45,6 +45,15 @@ enum status browse_put_page(struct json_writer *w,
                             const struct state *s,
                             struct broker *b,
                             const struct search *search) MUST_USE;
+/* Writes the members that a page has for m, which is a message or a dead letter of q. Returns the
+ * static name of its state. */
+const char *browse_put_preview(struct json_writer *w,
+                               const struct broker *b,
+                               const struct queue *q,
+                               const struct message *m);
+/* Returns true if `text` is the job id of m or the id that its publisher gave it. The whole body
+ * stands in for those if there is none. */
+bool browse_is_named(const struct broker *b, const struct message *m, struct slice text);
 /* Writes the fields, body, attributes and history of a message as members of the open
  * JSON object. m must be a message or a dead letter of q. Leader only. */
 void browse_put_message(struct json_writer *w,

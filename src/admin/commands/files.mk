@@ -23,7 +23,10 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/definitions/item.c \
 	src/admin/commands/definitions/item.h \
 	src/admin/commands/definitions/sections.c \
+	src/admin/commands/dependents.c src/admin/commands/dependents.h \
 	src/admin/commands/diagnostics.c \
+	src/admin/commands/expect.c src/admin/commands/expect.h \
+	src/admin/commands/messages/find.c \
 	src/admin/commands/messages/dlq.c \
 	src/admin/commands/exchange.c \
 	src/admin/commands/messages/finished.c src/admin/commands/messages/finished.h \

@@ -4,6 +4,7 @@
  * list or the server's log file. With --keep, the old secret remains valid for a time
  * after a rotation, so that clients can switch without errors. */
 #include "admin/authz.h"
+#include "admin/commands/expect.h"
 #include "admin/commands/key_change.h"
 #include "admin/commands/key_quotas.h"
 #include "admin/commands/table.h"
@@ -262,6 +263,57 @@ is_own_key(const struct command *command, const char *id)
     return caller != NULL && slice_equal_text(slice_of(caller->id, caller->id_size), id);
 }
 
+static bool
+manages_keys(const struct command *command, const struct record_access *key)
+{
+    struct access_key parsed = {0};
+    const char *error = NULL;
+    return !access_has_expired(key, wall_ms(command)) &&
+           access_rules_parse(key->rules, &parsed, &error) == ST_OK &&
+           (access_permissions(&parsed, slice_from_text(ALL_NAMES)) & ACCESS_ADMIN) != 0;
+}
+
+/* Returns true if somebody can still manage keys after the command's key has become `next`, which is
+ * NULL for its deletion. Otherwise the command has failed. The caller manages keys, so only a change
+ * of its own key can end that. */
+static bool
+leaves_a_manager(struct command *command, const struct record_access *next)
+{
+    struct name_walk walk = {.broker = command_broker(command), .index = NAMES_OF_KEYS};
+    if (!is_own_key(command, command->args[0]) || (next != NULL && manages_keys(command, next)))
+        return true;
+    while (name_walk_next(&walk)) { /* bound: LIMIT_ACCESS_KEYS */
+        const struct record_access *other = &walk.at.key->fields;
+        if (other->quotas.is_exempt && other->secrets[0].size > 0 &&
+            !slice_equal_text(other->id, command->args[0]) && manages_keys(command, other))
+            return true;
+    }
+    command_fail(command, EXIT_REFUSED,
+                 "'%s' is the last key that can manage keys, so this would lock you out: first "
+                 "create another key with the rule '*:admin', or use a node's control socket",
+                 command->args[0]);
+    return false;
+}
+
+static bool
+expected_value_cb(const struct command *command,
+                  const void *object,
+                  struct slice name,
+                  const char *expected,
+                  struct bytes *out)
+{
+    const struct record_access *key = object;
+    if (slice_equal_text(name, "allow"))
+        bytes_put_slice(out, key->rules);
+    else if (slice_equal_text(name, "expires"))
+        expect_put_time(out, key->expires_ms);
+    else if (slice_equal_text(name, "old-secret-until"))
+        expect_put_time(out, key->until_ms > command_now_ms(command) ? key->until_ms : 0);
+    else
+        return key_quotas_put_expected(&key->quotas, name, expected, out);
+    return true;
+}
+
 void
 handle_key_show(struct command *command)
 {
@@ -290,7 +342,7 @@ handle_key_set(struct command *command)
 {
     const char *allow = command->options.allow;
     const struct record_access *old = find_key(command, command->args[0]);
-    if (old == NULL)
+    if (old == NULL || !command_meets_expectation(command, expected_value_cb, old))
         return;
     struct record_access key = *old;
     struct access_key rules;
@@ -313,7 +365,8 @@ handle_key_set(struct command *command)
         return;
     }
     bool disables = command->options.expires != NULL && access_has_expired(&key, wall_ms(command));
-    if (!check_dependents(command, key.id, disables ? NULL : &key.rules))
+    if (!leaves_a_manager(command, &key) ||
+        !check_dependents(command, key.id, disables ? NULL : &key.rules))
         return;
     enum status st = broker_set_access(command_broker(command), &key, &batch);
     if (st == ST_OK)
@@ -327,14 +380,14 @@ handle_key_rotate(struct command *command)
 {
     const struct options *o = &command->options;
     const struct record_access *old = find_key(command, command->args[0]);
-    if (old == NULL)
+    if (old == NULL || !command_meets_expectation(command, expected_value_cb, old))
         return;
     struct record_access key = {.id = old->id,
                                 .rules = old->rules,
                                 .quotas = old->quotas,
                                 .expires_ms = old->expires_ms,
                                 .definition = old->definition};
-    if (!read_expiry(command, &key))
+    if (!read_expiry(command, &key) || !leaves_a_manager(command, &key))
         return;
     struct bytes text = {0};
     /* The key has no secret because it comes from a backup or a definition without one. */
@@ -359,10 +412,13 @@ handle_key_rotate(struct command *command)
 static void
 reply_deleted_cb(struct command *command)
 {
-    bytes_printf(&command->text, "key %s is deleted", command->args[0]);
+    const bool is_dry = command->options.is_dry_run;
+    bytes_printf(&command->text, "key %s %s deleted", command->args[0], is_dry ? "would be" : "is");
     key_change_print(command->context, &command->text);
     struct json_writer w = command_begin_json(command);
     key_change_put(command->context, &w);
+    if (is_dry)
+        key_change_put_note(command->context, &w);
     json_object_end(&w);
     command_reply(command);
 }
@@ -383,8 +439,12 @@ handle_key_delete(struct command *command)
     uint64_t batch = 0;
     struct slice id = slice_from_text(command->args[0]);
     if ((!command->options.is_unbind && find_key(command, command->args[0]) == NULL) ||
-        !check_dependents(command, id, NULL))
+        !leaves_a_manager(command, NULL) || !check_dependents(command, id, NULL))
         return;
+    if (command->options.is_dry_run) {
+        reply_deleted_cb(command);
+        return;
+    }
     enum status st = broker_delete_access(command_broker(command), id, &batch);
     if (st == ST_OK || st == ST_NOTFOUND)
         key_change_finish(command, st == ST_OK ? reply_deleted_cb : reply_missing_cb);

@@ -12,6 +12,8 @@
 #include <inttypes.h>
 #include <string.h>
 
+#define NOTE_NAMES_MAX 10
+
 struct key_change {
     bool is_preparing; /* True while the first search waits for its next turn. */
     bool is_new;       /* True if the key does not exist yet. */
@@ -171,6 +173,37 @@ key_change_print(const struct key_change *c, struct bytes *text)
                              "instead of expiring or dropping them.");
     if (search->schedules > 0)
         bytes_put_text(text, "\nA schedule continues when another key declares or resumes it.");
+}
+
+static void
+put_sentence(const struct key_change *c, bool of_schedules, struct bytes *text)
+{
+    const struct grants_search *search = &c->search;
+    const uint64_t total = of_schedules ? search->schedules : search->kept;
+    uint64_t named = 0;
+    if (total == 0)
+        return;
+    bytes_printf(text, "%sIts %" PRIu64 " %s%s will %s", text->size > 0 ? " " : "", total,
+                 of_schedules ? "schedule" : "route", plural(total),
+                 of_schedules ? "stop"
+                 : c->unbinds ? "be removed"
+                              : "continue");
+    for (const struct dependent *d = search->listed; d < search->listed + search->listed_count; d++)
+        if (d->is_schedule == of_schedules && named < NOTE_NAMES_MAX)
+            bytes_printf(text, "%s the %s %s -> %s", named++ > 0 ? "," : ":", d->kind, d->source,
+                         d->destination);
+    bytes_put_text(text, named > 0 && named < total ? " and others." : ".");
+}
+
+void
+key_change_put_note(const struct key_change *c, struct json_writer *w)
+{
+    struct bytes text = {0};
+    put_sentence(c, true, &text);
+    put_sentence(c, false, &text);
+    if (text.size > 0)
+        json_put_text(w, "sources_note", slice_of(text.data, text.size));
+    bytes_fini(&text);
 }
 
 void

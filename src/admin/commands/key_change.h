@@ -41,4 +41,7 @@ void key_change_print(const struct key_change *change, struct bytes *text);
 /* Writes the results as members of the open object. */
 void key_change_put(const struct key_change *change, struct json_writer *w);
 
+/* Writes the member sources_note for the question before a deletion, if the key has dependents. */
+void key_change_put_note(const struct key_change *c, struct json_writer *w);
+
 #endif

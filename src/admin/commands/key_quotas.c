@@ -30,6 +30,25 @@ parse_value(const char *text, enum unit unit, uint64_t *ret_value)
     return true;
 }
 
+bool
+key_quotas_put_expected(const struct quotas *quotas,
+                        struct slice name,
+                        const char *expected,
+                        struct bytes *out)
+{
+    const enum quota_id id = find_quota(name);
+    uint64_t parsed = 0;
+    if (id == QUOTA_COUNT)
+        return false;
+    const enum unit unit = quota_info(id)->is_bytes ? UNIT_BYTES : UNIT_NONE;
+    const uint64_t value = quota_get(quotas, id);
+    bytes_put_text(out, parse_value(expected, unit, &parsed) && parsed == value ? expected
+                        : value == QUOTA_AUTO                                   ? "auto"
+                        : value == QUOTA_UNLIMITED ? "unlimited"
+                                                   : quantity_format(value, unit).text);
+    return true;
+}
+
 static void
 fail_unknown(struct command *command, const char *word)
 {

@@ -18,4 +18,10 @@ void key_quotas_show(struct command *command, struct json_writer *w, const struc
 /* Adds the JSON members that summarize the tenant's quotas in a list of keys. */
 void key_quotas_summarize(struct json_writer *w, const struct tenant *t);
 
+/* Works like an expect_value_cb (admin/commands/expect.h) for the quota with this name. */
+bool key_quotas_put_expected(const struct quotas *quotas,
+                             struct slice name,
+                             const char *expected,
+                             struct bytes *out);
+
 #endif

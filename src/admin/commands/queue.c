@@ -2,6 +2,7 @@
  * subscriptions. */
 #include "admin/authz.h"
 #include "admin/commands/as_of.h"
+#include "admin/commands/dependents.h"
 #include "admin/commands/messages/forwarded.h"
 #include "admin/commands/settings.h"
 #include "admin/commands/subscription.h"
@@ -374,7 +375,7 @@ command_reply_delete(struct command *command, const struct queue *q, enum queue_
         json_put_string(&w, "name", name);
         json_put_bool(&w, "dry_run", true);
         command_put_as_of(&w, &as_of);
-        command_put_dead_sources(command, &w, q);
+        command_put_dependents(command, &w, q);
         batch = broker_barrier(b);
     }
     json_object_end(&w);

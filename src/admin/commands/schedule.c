@@ -6,6 +6,7 @@
 
 #include "admin/args.h"
 #include "admin/authz.h"
+#include "admin/commands/expect.h"
 #include "admin/commands/table.h"
 #include "admin/page.h"
 #include "base/mem.h"
@@ -591,11 +592,66 @@ handle_schedule_declare(struct command *command)
     command_reply(command);
 }
 
+static bool
+has_attributes(const struct schedule_definition *d, const char *json)
+{
+    char error[OPTIONS_ERROR_BYTES];
+    struct bytes sorted = {0};
+    const bool is_same = options_put_attributes(&(struct options){.attributes = json},
+                                                (struct slice){}, &sorted, error) &&
+                         slice_equal(slice_of(sorted.data, sorted.size), d->attributes);
+    bytes_fini(&sorted);
+    return is_same;
+}
+
+static bool
+expected_value_cb(const struct command *command,
+                  const void *object,
+                  struct slice name,
+                  const char *expected,
+                  struct bytes *out)
+{
+    const struct schedule *x = object;
+    const struct schedule_definition *d = &x->fields.definition;
+    const struct quantity_text every = quantity_format(d->every_secs, UNIT_SECS);
+    const bool may_read = is_own(command, x) || caller_has(command, ACCESS_TO_READ, x->queue->name);
+    uint64_t secs = 0;
+    const bool has_interval =
+        quantity_parse(slice_from_text(expected), UNIT_SECS, &secs) && secs == d->every_secs;
+    const struct {
+        const char *name;
+        struct slice text;
+        bool is_readable;
+    } values[] = {
+        {"every",
+         slice_from_text(has_interval        ? expected
+                         : d->every_secs > 0 ? every.text
+                                             : ""),
+         true},
+        {"cron", d->cron, true},
+        {"time-zone", d->zone, true},
+        {"overlap", slice_from_text(d->skips_overlap ? "skip" : "allow"), true},
+        {"body", d->body, may_read},
+        {"key", d->key, may_read},
+        {"kind", d->kind, may_read},
+        {"subject", d->subject, may_read},
+        {"attributes", has_attributes(d, expected) ? slice_from_text(expected) : d->attributes,
+         may_read},
+    };
+    for (size_t i = 0; i < sizeof values / sizeof values[0]; i++) {
+        if (slice_equal_text(name, values[i].name) && values[i].is_readable) {
+            bytes_put_slice(out, values[i].text);
+            return true;
+        }
+    }
+    return false;
+}
+
 void
 handle_schedule_set(struct command *command)
 {
     const struct schedule *x = find_schedule(command, ACCESS_TO_SET);
-    if (x == NULL)
+    if (x == NULL || !command_meets_expectation(command, expected_value_cb, x))
         return;
     const struct queue *q = x->queue;
     struct schedule_definition d = x->fields.definition;

@@ -5,6 +5,7 @@
 #include "admin/commands/settings.h"
 
 #include "admin/authz.h"
+#include "admin/commands/expect.h"
 #include "admin/commands/setting_notes.h"
 #include "admin/commands/subscription.h"
 #include "admin/commands/table.h"
@@ -456,6 +457,26 @@ apply(struct command *command,
         command_reply(command);
 }
 
+static bool
+expected_value_cb(const struct command *command,
+                  const void *object,
+                  struct slice name,
+                  const char *expected,
+                  struct bytes *out)
+{
+    const struct queue *q = object;
+    const enum setting_id id = setting_find(name);
+    uint64_t parsed = 0;
+    if (id == SETTING_COUNT || !setting_exists_for(command_kind_of(command, q), id))
+        return false;
+    const uint64_t value = setting_shown(q->settings, id, q->settings[id]);
+    const bool is_same = id != SETTING_DEAD_LETTER_QUEUE &&
+                         setting_parse(id, slice_from_text(expected), &parsed) == ST_OK &&
+                         parsed == value;
+    bytes_put_text(out, is_same ? expected : command_format_setting(q->state, id, value).text);
+    return true;
+}
+
 /* Reads the settings of a set command and checks the caller's permissions to change them. Returns
  * the queue or topic. On failure, sends an error reply, frees the command and returns NULL. */
 static const struct queue *
@@ -476,6 +497,8 @@ read_settings(struct command *command, struct record_settings_set *ret_set)
         if (!caller_require(command, needed.permissions, needed.name))
             return NULL;
     }
+    if (!command_meets_expectation(command, expected_value_cb, q))
+        return NULL;
     if (command_kind_of(command, q) == KIND_QUEUE)
         command_protect_limits(ret_set, q->settings[SETTING_DELETE_UNUSED_SECS]);
     broker_complete_key_mode(command_state(command), ret_set, q->settings);

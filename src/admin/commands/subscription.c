@@ -27,7 +27,6 @@
 /* The text of a reply shows this much of a filter policy. The JSON of a show command has all of
  * it. */
 #define POLICY_TEXT_BYTES 4096
-#define SOURCES_LISTED    10
 
 static const char *
 topic_name_of(const struct subscription *sub)
@@ -623,29 +622,6 @@ command_put_deleted(struct command *command,
         bytes_printf(&command->text,
                      "; %llu message%s in a delayed exchange or delay queue may now reach no queue",
                      (unsigned long long)delayed, plural(delayed));
-}
-
-void
-command_put_dead_sources(struct command *command, struct json_writer *w, const struct queue *q)
-{
-    const struct queue *sources[SOURCES_LISTED + 1];
-    size_t count =
-        senders_list_dead_sources(command_state(command), q, SOURCES_LISTED + 1, sources);
-    size_t listed = 0;
-    struct bytes text = {0};
-    if (count == 0)
-        return;
-    bytes_put_text(&text, "It receives the dead letters of ");
-    for (size_t i = 0; i < count && listed < SOURCES_LISTED; i++) {
-        if (!caller_may_see(command, sources[i]))
-            continue;
-        bytes_printf(&text, "%s%s", listed++ > 0 ? ", " : "", sources[i]->name);
-        declared_describe_alias(&text, sources[i]);
-    }
-    bytes_put_text(&text, listed == count ? "." : listed > 0 ? " and others." : "other queues.");
-    json_put_text(w, "sources_note", slice_of(text.data, text.size));
-    bytes_printf(&command->text, "\n%.*s", (int)text.size, (const char *)text.data);
-    bytes_fini(&text);
 }
 
 /* Pauses or resumes a subscription. Both require a permission on the topic, because the

@@ -70,8 +70,4 @@ void command_put_deleted(struct command *command,
                          uint64_t lag,
                          uint64_t delayed);
 
-/* Adds to the dry run of a deletion the queues that send their dead letters to q, if there are any. */
-void
-command_put_dead_sources(struct command *command, struct json_writer *w, const struct queue *q);
-
 #endif

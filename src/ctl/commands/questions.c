@@ -3,6 +3,7 @@
 #include "base/text/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/handlers.h"
+#include "ctl/transport/socket.h"
 
 static void
 put_purge(const struct options *o,
@@ -57,6 +58,32 @@ ctl_trash_delete_question(const struct options *o, const struct json_object *dry
                  o->is_forced ? ", and all that still arrive" : "");
 }
 
+static void
+put_dependents(const struct json_object *dry, struct bytes *out)
+{
+    const struct slice note = reply_text(dry, "sources_note");
+    if (note.size > 0 && json_unescape(note, out) == ST_OK)
+        bytes_put_u8(out, ' ');
+}
+
+void
+ctl_dependents_warning(const struct options *o, const char *name, struct bytes *out)
+{
+    struct options dry = *o;
+    struct control_reply reply;
+    dry.is_dry_run = dry.given[OPTION_DRY_RUN] = true;
+    dry.is_json = dry.given[OPTION_AS_OF] = dry.given[OPTION_FORCE] = false;
+    /* The deletion itself reports a failure. */
+    ctl_silence(o, true);
+    enum ctl_exit code =
+        control_request(&dry, WORDS(o->state->command->noun, "delete", name), &reply);
+    ctl_silence(o, false);
+    if (code != CTL_DONE)
+        return;
+    put_dependents(&reply.fields, out);
+    control_reply_fini(&reply);
+}
+
 void
 ctl_delete_question(const struct options *o, const struct json_object *dry, struct bytes *out)
 {
@@ -64,9 +91,7 @@ ctl_delete_question(const struct options *o, const struct json_object *dry, stru
         return;
     unsigned long long count = reply_u64(dry, "messages") + reply_u64(dry, "lag");
     unsigned long long delayed = reply_u64(dry, "exchange_delayed");
-    const struct slice sources = reply_text(dry, "sources_note");
-    if (sources.size > 0 && json_unescape(sources, out) == ST_OK)
-        bytes_put_u8(out, ' ');
+    put_dependents(dry, out);
     bytes_printf(out, "Delete the %s ", o->state->command->noun);
     bytes_put_slice(out, reply_text(dry, "name"));
     bytes_printf(out, " with %llu message%s", count, plural(count));

@@ -85,6 +85,7 @@ function calls() {
     ["task list"],
     ...["show", "watch", "cancel"].map((verb) => [`task ${verb}`, [id], EXIT.notFound]),
     ["dlq groups", demo],
+    ["msg find", ["text"]],
     ["msg search", ["--state", "retrying", ...demo]],
     ["queue pause", ["second"]],
     ["queue resume", ["second"]],

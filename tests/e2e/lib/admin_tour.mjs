@@ -29,6 +29,7 @@ export const ADMIN_TOUR = {
     await api.ok("msg/outcomes", { queue });
     await api.ok("msg/inspect", { id });
     await api.ok("msg/search", { queue, state: "dead" });
+    await api.ok("msg/find", { text: id });
     assert.equal((await api.ok("dlq/groups", { queue })).top.length, 1);
     await api.ok("dlq/redrive", { queue, id });
     await api.addDeadLetter(queue);

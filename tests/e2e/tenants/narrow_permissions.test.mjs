@@ -15,7 +15,7 @@ const words = (text) => text.trim().split(/\s+/);
 // These commands accept any key, and omit what it may not see.
 const FILTERED = `cluster/leader command/list key/self node/ports overview/show problem/list admin/events
   queue/list topic/list subscription/list schedule/list task/list consumer/list login/list definitions/page
-  exchange/list binding/list policy/list vhost/list trash/list management/check queue/names`;
+  exchange/list binding/list policy/list vhost/list trash/list msg/find management/check queue/names`;
 const ALLOWED = {
   backup: words(`${FILTERED} backup/stream backup/position backup/record`),
   monitor: words(`${FILTERED} cluster/status cluster/members node/health archive/status backlog/status

@@ -2,6 +2,7 @@
  * an application may act on the news that its job is gone or has started. */
 #include "admin/args.h"
 #include "admin/authz.h"
+#include "admin/commands/expect.h"
 #include "admin/commands/messages/msg.h"
 #include "admin/commands/table.h"
 #include "base/mem.h"
@@ -156,6 +157,42 @@ is_application(const struct command *command, const struct queue *q)
             !caller_has(command, ACCESS_MANAGE, q->name));
 }
 
+/* A job that is due has the time "now", but also keeps the time for which it was scheduled. */
+static bool
+expected_value_cb(const struct command *command,
+                  const void *object,
+                  struct slice name,
+                  const char *expected,
+                  struct bytes *out)
+{
+    const struct pending_job *job = object;
+    const struct value_text at = command_time(job->ready_ms);
+    if (slice_equal_text(name, "id"))
+        bytes_put_text(out, command_id(&job->id).text);
+    else if (!slice_equal_text(name, "at"))
+        return false;
+    else if (job->ready_ms > command_now_ms(command) ||
+             slice_equal_text(slice_from_text(expected), at.text))
+        bytes_put_text(out, at.text);
+    else
+        bytes_put_text(out, "now");
+    return true;
+}
+
+/* A repeated request would not meet its own expectation. An absent job has an error of its own. */
+static bool
+meets_expectation(struct command *command, const struct queue *q, const uint8_t *stored)
+{
+    if (command->options.expect == NULL)
+        return true;
+    if (command->options.request_id != NULL) {
+        command_fail(command, EXIT_USAGE, "expect cannot be combined with request-id");
+        return false;
+    }
+    const struct pending_job job = pending_job_find(command_broker(command), q, stored);
+    return job.state == JOB_ABSENT || command_meets_expectation(command, expected_value_cb, &job);
+}
+
 /* Reschedules the job to at_ms, or cancels it if at_ms is 0. */
 static void
 change_job(struct command *command, uint64_t at_ms)
@@ -165,7 +202,7 @@ change_job(struct command *command, uint64_t at_ms)
     uint8_t stored[JOB_STORED_BYTES];
     struct job_change change = {.at_ms = at_ms, .cancels_in_flight = command->options.is_in_flight};
     const struct queue *q = read_job(command, stored, &change.job_id);
-    if (q == NULL)
+    if (q == NULL || !meets_expectation(command, q, stored))
         return;
     if (command->options.request_id != NULL)
         change.request_id = slice_from_text(command->options.request_id);
