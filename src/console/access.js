@@ -2,7 +2,7 @@
 import { ApiError, runCommand, parseRules, self } from "./api.js";
 import { storeKey } from "./credentials.js";
 import { h } from "./dom.js";
-import { NOT_EDITED, editFinder } from "./edits.js";
+import { Edits, NOT_EDITED } from "./edits.js";
 import { DAY, MINUTE, ago, now, date } from "./format.js";
 import { pager } from "./pager.js";
 import {
@@ -22,7 +22,7 @@ import {
 } from "./parts.js";
 import { plainQuantity } from "./quantity.js";
 import { openQuotaDialog, usageCell } from "./quotas.js";
-import { action, closeDialog, openDialog, showToast } from "./screen.js";
+import { action, closeDialog, openDialog, showToast, watchFront } from "./screen.js";
 
 const EXPIRY_WARNING = 14 * DAY;
 const USE_RESOLUTION = 10 * MINUTE;
@@ -51,6 +51,7 @@ function showSecret({ id, secret, allow, expired, expires_ms: expires }) {
   ].filter(Boolean);
   openDialog({
     title: `Secret for ${id}`,
+    hasSecret: true,
     view: () => [
       h("p", "Copy the secret now. It is shown only once."),
       notes.map((note) => h("p", mark("warn"), ` ${note}`)),
@@ -70,13 +71,15 @@ const expiryField = (attributes) =>
     "A duration such as 90d, a UTC date (YYYY-MM-DD), or never.",
   );
 
+const timeText = (time) => (time ? new Date(time).toISOString() : "never");
+
 function openExpiryDialog({ id, expires_ms }) {
-  const valuesOf = ({ expires_ms: time }) => ({ expires: time ? new Date(time).toISOString() : "never" });
-  const { expires: value } = valuesOf({ expires_ms });
-  const findEdits = editFinder({ expires: value }, async () => valuesOf(await runCommand("key/show", { name: id })));
+  const value = timeText(expires_ms);
+  const edits = new Edits({ expires: value });
   async function save({ expires: typed = "" }, element) {
-    const { expires } = await findEdits({ expires: typed }, element);
-    if (expires !== undefined) await runCommand("key/set", { name: id, expires: plainQuantity(expires) });
+    const { expires } = edits.among({ expires: typed });
+    if (expires !== undefined)
+      await edits.save("key/set", { name: id, expires: plainQuantity(expires) }, ["expires"], element);
     closeDialog();
     showToast(expires === undefined ? NOT_EDITED : `Changed the expiry of ${id}.`);
   }
@@ -134,26 +137,30 @@ function openRotateDialog(name) {
   // The signed-in key needs a grace period in which both secrets are valid. Otherwise the user could be signed out
   // before the new secret is displayed.
   const isOwn = name === self.id && !self.person;
-  async function rotate(keep) {
-    const key = await runCommand("key/rotate", { name, keep: keep === "0" && !isOwn ? undefined : keep });
-    showSecret(key);
-    if (isOwn) storeKey(name, key.secret);
+  /** Rotates the secret, or asks first if that would end a grace period other than the one that lasts `until`. */
+  async function rotate(keep, until) {
+    try {
+      const expect = { "old-secret-until": until };
+      const key = await runCommand("key/rotate", { name, keep: keep === "0" && !isOwn ? undefined : keep, expect });
+      showSecret(key);
+      if (isOwn) storeKey(name, key.secret);
+    } catch (error) {
+      const current = error.current?.["old-secret-until"];
+      if (!current) throw error;
+      if (current === "never") return rotate(keep, current);
+      confirmAction({
+        title: `End the old secret of ${name} now?`,
+        text: [
+          `The secret from before the last rotation is valid until ${date(Date.parse(current))}. `,
+          "A key has only two secrets, so another rotation ends that one at once. Programs that still use it lose access.",
+        ],
+        verb: "End it and rotate",
+        work: () => rotate(keep, current),
+      });
+    }
     return null;
   }
-  async function submit(values) {
-    const keep = plainQuantity(values.keep ?? "");
-    const { old_secret_until_ms: until } = await runCommand("key/show", { name });
-    if (!until) return rotate(keep);
-    confirmAction({
-      title: `End the old secret of ${name} now?`,
-      text: [
-        `The secret from before the last rotation is valid until ${date(until)}. `,
-        "A key has only two secrets, so another rotation ends that one at once. Programs that still use it lose access.",
-      ],
-      verb: "End it and rotate",
-      work: () => rotate(keep),
-    });
-  }
+  const submit = (values) => rotate(plainQuantity(values.keep ?? ""), "never");
   const keep = { name: "keep", value: "1h", required: true, autofocus: true };
   openDialog({
     title: `New secret for ${name}`,
@@ -170,12 +177,16 @@ function openRotateDialog(name) {
   });
 }
 
-function confirmRevoke(name) {
+async function confirmRevoke(name) {
+  const isWanted = watchFront();
+  const { sources_note: dependents, routes_kept } = await runCommand("key/delete", { name, "dry-run": true });
+  if (!isWanted()) return;
   confirmAction({
     title: `Revoke the key ${name}?`,
     text: [
       "Programs that use this key, or a queue password that depends on it, lose access immediately. ",
-      "Its schedules stop. Its bindings and dead-letter targets continue until 'holdfastctl key delete --unbind' removes them. ",
+      dependents && h("b", `${dependents} `),
+      routes_kept > 0 && `To remove the routes, run 'holdfastctl key delete ${name} --unbind'. `,
       name === self.id && h("b", "You are signed in with this key and will be signed out."),
     ],
     verb: "Revoke the key",
@@ -201,7 +212,11 @@ export function accessScreen() {
     button("Quotas", showQuotas(id), { "aria-label": `Quotas of ${id}` }),
     button("Expiry", () => openExpiryDialog({ id, expires_ms }), { "aria-label": `Expiry of ${id}` }),
     button("New secret", () => openRotateDialog(id), { "aria-label": `New secret for ${id}` }),
-    button("Revoke", () => confirmRevoke(id), { "aria-label": `Revoke ${id}` }),
+    button(
+      "Revoke",
+      action(() => confirmRevoke(id)),
+      { "aria-label": `Revoke ${id}` },
+    ),
   ];
   const list = pager("key/list", "keys");
   const view = (page) =>

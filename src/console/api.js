@@ -14,14 +14,15 @@ const EXIT_REFUSED = 7;
 export class ApiError extends Error {
   /**
    * status is the HTTP status, or 0 if there was no response. exit and code are the command's exit status and error
-   * code, if they are known. outdated is the member of that name in the reply.
+   * code, if they are known. outdated and current are the members with those names in the reply.
    */
-  constructor(status, message, exit, code, outdated) {
+  constructor(status, message, exit, code, outdated, current) {
     super(sentence(withLocalTimes(message)));
     this.status = status;
     this.exit = exit;
     this.code = code;
     this.outdated = outdated;
+    this.current = current;
   }
 
   /** True if the node, or the proxy in front of it, cannot serve anybody now. The request can succeed later. */
@@ -132,6 +133,7 @@ async function request(path, options, key = storedKey()) {
     reply.exit,
     reply.code,
     reply.outdated,
+    reply.current,
   );
 }
 

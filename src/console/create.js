@@ -6,7 +6,7 @@ import { count, route, splitHost } from "./format.js";
 import { hostField } from "./hosts.js";
 import { buttonRow, confirmAction, button, closeButton, copyButton, detailList, field, form } from "./parts.js";
 import { countAndAsk } from "./question.js";
-import { action, closeDialogAndVisit, openDialog } from "./screen.js";
+import { action, closeDialogAndVisit, dismissDialog, openDialog } from "./screen.js";
 import { subscriptionFields, withoutUnusedScope } from "./subscriptions.js";
 import { trashOutlook, undoOf } from "./undo.js";
 
@@ -14,6 +14,7 @@ function showCreated(created) {
   const { queue: name, kind, logins } = created;
   openDialog({
     title: `Created ${name}`,
+    hasSecret: Boolean(logins),
     load: loadAddresses,
     view: (addresses) => [
       h("div", addresses && connectionCode(name, kind, addresses)),
@@ -23,7 +24,11 @@ function showCreated(created) {
         detailList(Object.values(logins).map(({ username, password }) => [username, h("code", password)])),
       ],
       buttonRow(
-        h("a.main.button", { href: route(kind === "topic" ? "topic" : "queue", name) }, `Open the ${kind}`),
+        h(
+          "a.main.button",
+          { href: route(kind === "topic" ? "topic" : "queue", name), onclick: dismissDialog },
+          `Open the ${kind}`,
+        ),
         logins && copyButton("Copy the passwords", JSON.stringify(created)),
         closeButton("Close"),
       ),

@@ -1,39 +1,60 @@
 // Lets a form send only the fields that the user has edited, and never replace a value that the user has not seen.
-import { ApiError } from "./api.js";
+import { ApiError, runCommand } from "./api.js";
 import { fieldLabel } from "./parts.js";
 
 /** @typedef {Record<string, string | undefined>} Values The texts of a form's fields, by name. */
 
 export const NOT_EDITED = "Nothing was changed.";
 
-/**
- * Returns a function that the form calls directly before it saves. That function takes the submitted values, and returns
- * those that were edited. If one of them has also changed in the cluster, it throws an ApiError with the new value. The
- * user has then seen that value, so the next attempt may replace it.
- *
- * @param {Values} shown The values with which the form opens.
- * @param {() => Promise<Values>} read Returns the current values in the same form.
- * @param {(name: string, current: Values) => string[]} [replacedBy] Returns the fields that an edit of one replaces.
- * @returns {(values: Values, element?: HTMLFormElement) => Promise<Values>}
- */
-export function editFinder(shown, read, replacedBy = (name) => [name]) {
-  const seen = { ...shown };
-  return async (values, element) => {
-    const edited = Object.keys(values).filter((name) => values[name] !== seen[name]);
-    if (edited.length === 0) return {};
-    const current = await read();
-    const replaced = new Set(edited.flatMap((name) => replacedBy(name, current)));
-    const changed = [...replaced].filter((name) => current[name] !== seen[name] && current[name] !== values[name]);
-    if (changed.length === 0) return Object.fromEntries(edited.map((name) => [name, values[name]]));
+/** The values of a form as the user has last seen them. The leader compares them with its own when it gets a change. */
+export class Edits {
+  /**
+   * @param {Values} shown The values with which the form opens.
+   * @param {Values} [expected] The same values as the request field `expect` needs them, if they differ.
+   * @param {(text: string, name: string) => string} [show] Converts one of those to the text of the form.
+   */
+  constructor(shown, expected = {}, show = (text) => text) {
+    this.seen = { ...shown };
+    this.expected = { ...shown, ...expected };
+    this.show = show;
+  }
 
-    for (const name of changed) seen[name] = current[name];
-    const news = changed.map((name) => {
-      const label = (element && fieldLabel(element, name)) ?? name;
-      return `${label} is now ${current[name] ? `'${current[name]}'` : "not set"}`;
-    });
-    throw new ApiError(
-      409,
-      `Nothing was saved, because of a change since you opened this form: ${news.join(", and ")}. To replace that, save again.`,
-    );
-  };
+  /**
+   * Returns the submitted values that were edited.
+   *
+   * @param {Values} values
+   * @returns {Values}
+   */
+  among(values) {
+    return Object.fromEntries(Object.entries(values).filter(([name, text]) => text !== this.seen[name]));
+  }
+
+  /**
+   * Runs a command that replaces the named values, and returns its reply. If one of them has changed in the cluster,
+   * throws an ApiError with the new value. The user has then seen that value, so the next attempt may replace it.
+   *
+   * @param {string} command
+   * @param {{ expect?: Values } & Record<string, unknown>} fields
+   * @param {string[]} names
+   * @param {HTMLFormElement} [element]
+   * @returns {Promise<any>}
+   */
+  async save(command, fields, names, element) {
+    const expect = Object.fromEntries(names.map((name) => [name, this.expected[name] ?? ""]));
+    try {
+      return await runCommand(command, { ...fields, expect: { ...expect, ...fields.expect } });
+    } catch (error) {
+      const changed = Object.keys(error.current ?? {});
+      if (changed.length === 0 || !changed.every((name) => names.includes(name))) throw error;
+      const news = changed.map((name) => {
+        this.expected[name] = error.current[name];
+        const text = (this.seen[name] = this.show(error.current[name], name));
+        return `${(element && fieldLabel(element, name)) ?? name} is now ${text ? `'${text}'` : "not set"}`;
+      });
+      throw new ApiError(
+        409,
+        `Nothing was saved, because of a change since you opened this form: ${news.join(", and ")}. To replace that, save again.`,
+      );
+    }
+  }
 }

@@ -14,6 +14,7 @@ console_files = \
 	src/console/dom.js \
 	src/console/edits.js \
 	src/console/exchanges.js \
+	src/console/find-screen.js \
 	src/console/find.js \
 	src/console/format.js \
 	src/console/history.js \

@@ -5,7 +5,7 @@ import { auditScreen } from "./audit.js";
 import { connect, connection, disconnect, isLive } from "./connection.js";
 import { restoreKey } from "./credentials.js";
 import { byId, fill, h } from "./dom.js";
-import { findScreen } from "./find.js";
+import { findScreen } from "./find-screen.js";
 import { SECOND, clock, now, route } from "./format.js";
 import { startKeyboard } from "./keyboard.js";
 import { messageScreen } from "./message.js";

@@ -2,7 +2,7 @@
 import { ApiError, sendAdminRequest, runCommand, may } from "./api.js";
 import { SEE_CONSUMER_LOG, describeReason, reasonText } from "./dead-letters.js";
 import { h } from "./dom.js";
-import { editFinder } from "./edits.js";
+import { Edits } from "./edits.js";
 import { clock, count, date, duration, exactDate, isBin, route, size } from "./format.js";
 import { formatJson } from "./json.js";
 import { HOLD_NOTE, PROMOTE_VERBS, lastListed } from "./messages.js";
@@ -65,6 +65,13 @@ async function findMessage(id, queue) {
   }
 }
 
+/** Returns true if a short search finds the message in the queue's trash. */
+const isInTrashOf = (queue, id) =>
+  runCommand("msg/find", { text: id, queue, exact: true }).then(
+    ({ messages }) => messages.some(({ trash }) => trash),
+    () => false,
+  );
+
 /** Returns the outcome of a message with the state "gone". `known` is the last known data, if there is any. */
 async function findFinished(id, queue, known) {
   if (!queue) throw new ApiError(404, "The message was not found. If it has finished, search for its id.");
@@ -72,7 +79,14 @@ async function findFinished(id, queue, known) {
     if (!known || error.status !== 404) throw error;
   });
   const events = known?.events ?? outcome.events.slice(0, -1);
-  return { ...known, ...outcome, state: "gone", events: [...events, { event: "gone", at_ms: outcome?.finished_ms }] };
+  const isInTrash = outcome?.outcome !== "acked" && (await isInTrashOf(queue, id));
+  return {
+    ...known,
+    ...outcome,
+    isInTrash,
+    state: "gone",
+    events: [...events, { event: "gone", at_ms: outcome?.finished_ms }],
+  };
 }
 
 /** Returns a load() function that tracks a message until it has finished. */
@@ -122,7 +136,15 @@ export function describeState(message) {
     case "delayed":
       return `The message is delayed for another ${duration(message.ready_ms - message.at_ms)}.`;
     case "gone":
-      if (message.outcome) return `The message has left the queue: ${outcomeLabel(message.outcome).toLowerCase()}.`;
+      if (message.outcome)
+        return [
+          `The message has left the queue: ${outcomeLabel(message.outcome).toLowerCase()}.`,
+          message.isInTrash && [
+            " ",
+            h("a", { href: route("find", message.id) }, "It can be restored from the trash"),
+            ".",
+          ],
+        ];
       return "The message has left the queue. It was acknowledged, deleted or moved, or it expired.";
     default:
       if (message.origin)
@@ -238,24 +260,19 @@ function buttons({ id, queue, state, reason, origin, waits_for, lease_until_ms }
   ];
 }
 
-/** Runs a job command, unless the job id has passed to another message, for example through a replacement. */
-async function changeJob(verb, { id, queue, job }, fields) {
-  const pending = await runCommand("job/show", { queue, job });
-  if (pending.id !== id) throw new ApiError(409, "Nothing was changed, because another message now has this job id.");
-  return runCommand(`job/${verb}`, { queue, job, ...fields });
+/** Explains the refusal of a job command if the job id has passed to another message, as by a replacement. */
+function explainReplaced(error) {
+  throw error.current?.id
+    ? new ApiError(409, "Nothing was changed, because another message now has this job id.")
+    : error;
 }
 
-function openRescheduleDialog(message) {
-  const { id, queue, job } = message;
-  const valuesOf = (found) => ({ at: found?.ready_ms && exactDate(found.ready_ms) });
-  const findEdits = editFinder(valuesOf(message), async () => {
-    const found = await findMessage(id, queue);
-    const hasBecomeDue = found && !found.ready_ms && message.ready_ms <= found.at_ms;
-    return valuesOf(found && !hasBecomeDue ? found : message);
-  });
+function openRescheduleDialog({ id, queue, job, ready_ms: due }) {
+  const expected = { at: due ? new Date(due).toISOString() : "now" };
+  const edits = new Edits({}, expected, (text) => (text === "now" ? text : exactDate(Date.parse(text))));
   async function reschedule({ at }, element) {
-    await findEdits({ at }, element);
-    const { ready_ms } = await changeJob("reschedule", message, { at: new Date(at).toISOString() });
+    const request = { queue, job, at: new Date(at).toISOString(), expect: { id } };
+    const { ready_ms } = await edits.save("job/reschedule", request, ["at"], element).catch(explainReplaced);
     closeDialog();
     showToast(`${job} is due on ${date(ready_ms)}.`);
   }
@@ -276,7 +293,7 @@ function jobButtons(message) {
     text: "Its message is deleted, unless it is already in flight. This cannot be undone.",
     verb: "Delete the job",
     async work() {
-      await changeJob("cancel", message);
+      await runCommand("job/cancel", { queue, job, expect: { id: message.id } }).catch(explainReplaced);
       closeDialogAndVisit(route("queue", queue));
       return `Cancelled ${job}.`;
     },

@@ -1,7 +1,7 @@
 // The dialog that shows an access key's usage and changes its quotas.
 import { runCommand } from "./api.js";
 import { h } from "./dom.js";
-import { NOT_EDITED, editFinder } from "./edits.js";
+import { Edits, NOT_EDITED } from "./edits.js";
 import { capitalize, count, exactSize, number, size } from "./format.js";
 import { field, form } from "./parts.js";
 import { plainQuantity } from "./quantity.js";
@@ -34,13 +34,13 @@ function quotaField([name, { limit, explicit, usage, rejected, help }]) {
 
 export async function openQuotaDialog(name) {
   const { quotas, node } = await runCommand("key/show", { name });
-  const read = async () => mapValues((await runCommand("key/show", { name })).quotas, quotaText);
-  const findEdits = editFinder(mapValues(quotas, quotaText), read);
+  const expected = mapValues(quotas, ({ limit, explicit }) => (explicit ? String(limit) : "auto"));
+  const edits = new Edits(mapValues(quotas, quotaText), expected, (text) => (text === "auto" ? "" : text));
   async function save(values, element) {
     const all = mapValues(quotas, (_, quota) => values[quota] ?? "");
-    const settings = mapValues(await findEdits(all, element), (text) => plainQuantity(text) || "auto");
+    const settings = mapValues(edits.among(all), (text) => plainQuantity(text) || "auto");
     const edited = Object.keys(settings);
-    if (edited.length > 0) await runCommand("key/set", { name, settings });
+    if (edited.length > 0) await edits.save("key/set", { name, settings }, edited, element);
     closeDialog();
     showToast(edited.length > 0 ? `Changed the quotas of ${name}: ${edited.join(", ")}.` : NOT_EDITED);
   }

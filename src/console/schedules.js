@@ -3,7 +3,7 @@
 import { runCommand, may, mayAdministerCluster, maySee, maySomewhere, self } from "./api.js";
 import { attributesField, formatAttributes, parseAttributes } from "./attributes.js";
 import { h } from "./dom.js";
-import { NOT_EDITED, editFinder } from "./edits.js";
+import { Edits, NOT_EDITED } from "./edits.js";
 import { SECOND, ago, duration, exactDate, now, number, route, splitName, targetParts, topicName } from "./format.js";
 import { hostField } from "./hosts.js";
 import { fetchRows, pager } from "./pager.js";
@@ -73,11 +73,10 @@ const toRequest = ({ attributeLines, every, ...values }) => ({
   attributes: attributeLines === undefined ? undefined : parseAttributes(attributeLines),
 });
 
-/** Returns the fields that an edit of one field replaces. An interval and a cron expression replace each other. */
-function replacedBy(option, current) {
-  const timing = ["every", "cron", "time-zone"];
-  return timing.includes(option) && Boolean(current.every) !== (option === "every") ? timing : [option];
-}
+const TIMING = ["every", "cron", "time-zone"];
+
+/** Returns the values that an edit of one field replaces. An interval and a cron expression replace each other. */
+const replacedBy = (name) => (TIMING.includes(name) ? TIMING : name === "attributeLines" ? "attributes" : name);
 
 function timingFields(repeat, old) {
   const input = (name, fallback) => ({ name, value: old[name] ?? fallback, required: true });
@@ -105,13 +104,13 @@ function openScheduleDialog(schedule) {
   }
 
   // Only edited fields are sent, which preserves concurrent changes and the fields that this key cannot read.
-  const read = async () => formValues(await runCommand("schedule/show", { queue, name }));
-  const findEdits = editFinder(old, read, replacedBy);
+  const edits = new Edits(old, { body: schedule.body, attributes: JSON.stringify(schedule.attributes ?? {}) });
   async function save(values, element) {
     const all = { body: "", attributeLines: "", key: "", kind: "", subject: "", overlap: "allow", ...values };
-    const edited = await findEdits(all, element);
-    const isEdited = Object.keys(edited).length > 0;
-    if (isEdited) await runCommand("schedule/set", { queue, name, ...toRequest(edited) });
+    const edited = edits.among(all);
+    const names = Object.keys(edited).flatMap(replacedBy);
+    const isEdited = names.length > 0;
+    if (isEdited) await edits.save("schedule/set", { queue, name, ...toRequest(edited) }, names, element);
     closeDialog();
     showToast(isEdited ? `Saved ${name}.` : NOT_EDITED);
   }

@@ -4,6 +4,7 @@
 //   load()      Optional. Fetches data. Runs after each overview, unless the previous load() is still in progress.
 //   view(data)  Returns the elements for the latest result of load().
 //   onclose()   Optional, for dialogs only. Runs when the dialog closes.
+//   hasSecret   For a dialog that shows a secret once. It stays open if the screen changes, for example through Back.
 //
 // If a screen sets needsNoLeader, load() also runs without a leader, and view() also runs before there is data.
 //
@@ -37,6 +38,9 @@ let offer = null; // the text and the undo function of the latest action that ca
 
 /** Returns the cluster time of the data on the screen. */
 export const shownAt = () => (screen?.load ? screen.loadedAt : connection.overview?.at_ms);
+
+/** Returns true until the user leaves this screen. */
+export const isShown = (panel) => panel === screen;
 
 async function load(panel) {
   if (!panel?.load || !(panel.needsNoLeader ? isNodeResponding() : isLive())) return;
@@ -131,7 +135,7 @@ export function showScreen(next) {
   if (next.isPublic) waitingDialogs.length = 0;
   screen = next;
   screensShown++;
-  dismissDialog();
+  if (next.isPublic || !dialog?.hasSecret) dismissDialog();
   refresh();
 }
 
@@ -185,6 +189,11 @@ byId("dialog").onclose = ({ target }) => {
   if (!target.open) dismissDialog();
 };
 byId("dialog").oncancel = removeDialog;
+
+// The browser asks before a reload, or a step back to another site, discards a secret.
+addEventListener("beforeunload", (event) => {
+  if ([dialog, ...waitingDialogs].some((open) => open?.hasSecret)) event.preventDefault();
+});
 
 // The second click of a double click, or a key that is held down, must not reach what the first one has opened.
 let isPressedInFront = () => true;

@@ -3,7 +3,7 @@
 import { maySomewhere, runCommand } from "./api.js";
 import { connection } from "./connection.js";
 import { byId, fill, h } from "./dom.js";
-import { findMessages } from "./find.js";
+import { mayFind } from "./find-screen.js";
 import { route } from "./format.js";
 import { fetchRows } from "./pager.js";
 import { field, form } from "./parts.js";
@@ -61,7 +61,9 @@ function show(found, index = 0) {
 
 function visit({ address }) {
   input.blur();
-  location.hash = address;
+  // The same search must run again, although its address causes no event.
+  if (location.hash === address) dispatchEvent(new HashChangeEvent("hashchange"));
+  else location.hash = address;
 }
 
 async function search(pages) {
@@ -92,8 +94,8 @@ export function openFindJobDialog(queue) {
       closeDialogAndVisit(route("message", (await runCommand("job/show", { queue, job })).id, queue));
     } catch (error) {
       // The id of a framework's task is not a job id.
-      const found = error.status === 404 && (await findMessages(job, queue));
-      if (!found || found.messages.length + found.outcomes.length === 0) throw error;
+      const found = error.status === 404 && (await mayFind(job, queue));
+      if (!found) throw error;
       closeDialogAndVisit(route("find", job, queue));
     }
   }

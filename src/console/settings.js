@@ -1,8 +1,7 @@
 // The settings of a queue. Those that differ from their defaults are always shown, and the others on request. Of the
 // others, those for protocols that the queue does not use are omitted, unless the user asks for them too.
-import { runCommand } from "./api.js";
 import { h } from "./dom.js";
-import { NOT_EDITED, editFinder } from "./edits.js";
+import { Edits, NOT_EDITED } from "./edits.js";
 import { hostOfTyped } from "./hosts.js";
 import {
   button,
@@ -58,14 +57,9 @@ function valueField({ text, range, words, max_is_unlimited }) {
 
 export function openSettingDialog(queue, setting) {
   const { name } = setting;
-  let current = setting;
-  const findEdits = editFinder({ [name]: setting.text }, async () => {
-    current = (await runCommand("queue/inspect", { name: queue })).settings.find((other) => other.name === name);
-    return { [name]: current.text };
-  });
+  const edits = new Edits({ [name]: setting.text });
   async function save({ value: typed = "" }) {
-    const isEdited = async () => name in (await findEdits({ [name]: typed }));
-    if (!(await isEdited())) {
+    if (!(name in edits.among({ [name]: typed }))) {
       closeDialog();
       return showToast(NOT_EDITED);
     }
@@ -78,8 +72,8 @@ export function openSettingDialog(queue, setting) {
     };
     /** Saves the value, and returns the text of the toast. A note needs a dialog instead, which stays until it is read. */
     async function work() {
-      const { note } = await runCommand("queue/set", request);
-      const outcome = `${name} is now ${value || "none"}. It was ${shown(current)}.`;
+      const { note } = await edits.save("queue/set", request, [name]);
+      const outcome = `${name} is now ${value || "none"}. It was ${edits.seen[name] || "none"}.`;
       if (!note) return outcome;
       openDialog({
         title: `Changed ${name} of ${queue}`,
@@ -91,11 +85,10 @@ export function openSettingDialog(queue, setting) {
       });
       return null;
     }
-    const { warning } = await runCommand("queue/set", { ...request, "dry-run": true });
+    const { warning } = await edits.save("queue/set", { ...request, "dry-run": true }, [name]);
     if (warning) {
       const title = `Set ${name} of ${queue} to ${value}?`;
-      const recheck = async () => ((await isEdited()) ? work() : NOT_EDITED);
-      confirmAction({ title, text: `Warning: ${warning}.`, verb: "Change the setting", work: recheck });
+      confirmAction({ title, text: `Warning: ${warning}.`, verb: "Change the setting", work });
       return;
     }
     const outcome = await work();

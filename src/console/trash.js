@@ -56,7 +56,7 @@ const isOfExchange = ({ source }) => splitName(source)[0] === "topics";
 /** @type {(bin: Bin) => string} */
 const sourceName = ({ source }) => splitName(source)[1];
 /** @type {(bin: Bin) => string} */
-const causeText = ({ cause, dead }) => (CAUSES[cause] ?? cause) + (dead ? " (dead letters)" : "");
+export const causeText = ({ cause, dead }) => (CAUSES[cause] ?? cause) + (dead ? " (dead letters)" : "");
 
 /** @type {(queue?: string) => Promise<{ rows: Bin[], reply: any }>} */
 const fetchBins = (queue) => fetchRows("trash/list", "bins", { queue, count: MAX_BINS });

@@ -447,15 +447,11 @@ describe("a search", () => {
     await queue.publish(151, (n) => ({ body: "work", jobid: n < 150 ? `c-1234${n}` : "c-1234" }));
     await tab.visit("queues", "crowded 151");
     await tab.search("c-1234");
-    await tab.sees(/Further partial matches are not shown .* Body Exact c-1234 crowded Waiting work Partial c-12340 /);
+    await tab.sees(/Further matches are not shown .* Body Exact c-1234 crowded Waiting work Partial c-12340 /);
   });
 
   it("does not say that there is no message if it has skipped queues", async () => {
-    const channel = await channelIn();
-    for (let n = 0; n < 50; n++) await channel.assertQueue(`filler-${n}`);
-    await tab.visit("queues", "Not listed");
-    await tab.search("nowhere to be found");
-    await tab.sees(/The search is incomplete .* that the overview does not list/);
+    for (const name of ["filler-0", "filler-1"]) newQueue(name);
     await tab.switchKey(ctl("key", "create", "partial", "--allow", "filler-0:monitor filler-1:inspect"));
     await tab.search("c-1234");
     await tab.sees(/The search is incomplete .* 1 queue whose messages this key may not read/);

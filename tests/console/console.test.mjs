@@ -467,8 +467,6 @@ describe("the console", () => {
       await tab.fill({ "Id, key": text });
       await tab.link(text).waitFor();
     }
-    // A search of all queues takes their states from the overview, which is up to a second old.
-    await tab.visit("queues", "haystack 60");
     await tab.search("needle 1/ü");
     await tab.sees("Dead-lettered after 1 delivery: oops");
     await tab.search("needle");
