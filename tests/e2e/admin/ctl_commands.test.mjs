@@ -168,6 +168,7 @@ function calls() {
     ["top", ["--count", "1"]],
     ["pub", ["four"]],
     ["sub", ["--count", "1"]],
+    ["forward", ["--to", "ftp://127.0.0.1"], EXIT.usage],
   ];
 }
 /** These commands are tested in other files. This file checks only that they fail with one JSON document. */

@@ -147,12 +147,12 @@ test("an unknown command, unknown option or extra argument prints one JSON error
   }
 });
 
-test("only pub, sub and bench connect to a queue", () => {
+test("only pub, sub, forward and bench connect to a queue", () => {
   assert.deepEqual(
     table()
       .filter((c) => c.wss)
       .map(name),
-    ["pub", "sub", "bench"],
+    ["pub", "sub", "forward", "bench"],
   );
 });
 
