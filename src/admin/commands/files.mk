@@ -12,6 +12,8 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/cluster.c \
 	src/admin/commands/connection.c \
 	src/admin/commands/create.c src/admin/commands/create.h \
+	src/admin/commands/definitions/define_attributes.c \
+	src/admin/commands/definitions/define_attributes.h \
 	src/admin/commands/definitions/define_binding.c \
 	src/admin/commands/definitions/define_declaration.c \
 	src/admin/commands/definitions/define_declaration.h \

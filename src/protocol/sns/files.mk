@@ -1,6 +1,7 @@
 # The Amazon SNS API, STS GetCallerIdentity, and the error for other AWS services.
 noinst_LIBRARIES += src/protocol/sns/libsns.a
 src_protocol_sns_libsns_a_SOURCES = \
+	src/protocol/sns/conversion.h \
 	src/protocol/sns/internal.h \
 	src/protocol/sns/params.c src/protocol/sns/params.h \
 	src/protocol/sns/permission.c \

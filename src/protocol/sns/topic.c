@@ -5,6 +5,7 @@
 #include "base/json/json.h"
 #include "base/text/calendar.h"
 #include "protocol/http/xml.h"
+#include "protocol/sns/conversion.h"
 #include "protocol/sns/internal.h"
 #include "protocol/sqs/internal.h"
 
@@ -29,7 +30,6 @@
 
 /* One attribute that the client sets. */
 struct assignment {
-    struct sns_exchange *e;
     struct api_request *request;
     const struct topic_attribute *attribute;
     struct slice value;
@@ -154,7 +154,7 @@ set_content_dedup(const struct assignment *a)
     bool is_on;
     if (!sns_parse_bool(a->value, &is_on))
         return "The value must be true or false.";
-    if (name_is_fifo(a->e->topic))
+    if (name_is_fifo(api_queue_name(a->request)))
         add_setting(a->request, SETTING_CONTENT_DEDUP, is_on);
     else if (is_on)
         return "Only a FIFO topic can have content-based deduplication.";
@@ -226,24 +226,37 @@ static const struct topic_attribute attributes[] = {
 
 #define ATTRIBUTE_COUNT (sizeof attributes / sizeof attributes[0])
 
-/* Adds the changes for one attribute to the request. */
+/* Adds the changes for one attribute to the request. If it is invalid, appends the reason to `error`
+ * and returns false. is_listed is true if it belongs to the map Attributes. */
 static bool
-assign(struct sns_exchange *e, struct api_request *request, struct slice name, struct slice value)
+assign(struct api_request *request, struct aws_attribute given, bool is_listed, struct bytes *error)
 {
-    bool is_new = request->operation == API_TOPIC_CREATE;
-    struct assignment a = {e, request, attributes, value};
-    while (a.attribute < attributes + ATTRIBUTE_COUNT && !slice_equal_text(name, a.attribute->name))
+    struct assignment a = {request, attributes, given.value};
+    while (a.attribute < attributes + ATTRIBUTE_COUNT &&
+           !slice_equal_text(given.name, a.attribute->name))
         a.attribute++;
-    if (a.attribute == attributes + ATTRIBUTE_COUNT)
-        return sns_fail(e, SNS_PARAMETER,
-                        "%s Reason: The attribute '%.*s' is unknown or cannot be set",
-                        is_new ? "Attributes" : "AttributeName", QUOTED(name));
-    const char *rule = a.attribute->is_fifo_only && !name_is_fifo(e->topic) && value.size > 0
-                           ? "Only a FIFO topic has this attribute."
-                           : a.attribute->set(&a);
-    return rule == NULL ||
-           sns_fail(e, SNS_PARAMETER, "%s%s: Invalid value [%.*s]. %s",
-                    is_new ? "Attributes Reason: " : "", a.attribute->name, QUOTED(value), rule);
+    if (a.attribute == attributes + ATTRIBUTE_COUNT) {
+        bytes_printf(error, "%s Reason: The attribute '%.*s' is unknown or cannot be set",
+                     is_listed ? "Attributes" : "AttributeName", QUOTED(given.name));
+        return false;
+    }
+    const char *rule =
+        a.attribute->is_fifo_only && !name_is_fifo(api_queue_name(request)) && a.value.size > 0
+            ? "Only a FIFO topic has this attribute."
+            : a.attribute->set(&a);
+    if (rule != NULL)
+        bytes_printf(error, "%s%s: Invalid value [%.*s]. %s",
+                     is_listed ? "Attributes Reason: " : "", a.attribute->name, QUOTED(a.value),
+                     rule);
+    return rule == NULL;
+}
+
+/* Writes the reason in the scratch buffer as the error of the response. */
+static bool
+fail_attribute(struct sns_exchange *e)
+{
+    const struct bytes *reason = &e->thread_context->scratch;
+    return sns_fail(e, SNS_PARAMETER, "%.*s", (int)reason->size, (const char *)reason->data);
 }
 
 /* --- CreateTopic --- */
@@ -258,38 +271,74 @@ is_new_name(struct slice name)
     return sqs_is_word(name);
 }
 
+/* Works like assign() for all the attributes of a topic. */
 static bool
-assign_all(struct sns_exchange *e, struct api_request *request)
+assign_all(const struct aws_attribute *list,
+           size_t count,
+           struct api_request *request,
+           struct bytes *error)
 {
-    const struct row *rows = e->thread_context->rows;
     bool is_fifo = false, has_max_size = false;
-    size_t count;
-    if (!sns_read_attributes(e, &count))
-        return false;
     for (size_t i = 0; i < count; i++) {
-        struct slice name = rows[i].fields[0], value = rows[i].fields[1];
-        has_max_size |= slice_equal_text(name, MAX_SIZE);
-        if (!slice_equal_text(name, "FifoTopic")) {
-            if (!assign(e, request, name, value))
+        has_max_size |= slice_equal_text(list[i].name, MAX_SIZE);
+        if (!slice_equal_text(list[i].name, "FifoTopic")) {
+            if (!assign(request, list[i], true, error))
                 return false;
-        } else if (!sns_parse_bool(value, &is_fifo)) {
-            return sns_fail(e, SNS_PARAMETER,
-                            "Attributes Reason: FifoTopic: Invalid value [%.*s]. The value "
-                            "must be true or false.",
-                            QUOTED(value));
+        } else if (!sns_parse_bool(list[i].value, &is_fifo)) {
+            bytes_printf(error,
+                         "Attributes Reason: FifoTopic: Invalid value [%.*s]. The value "
+                         "must be true or false.",
+                         QUOTED(list[i].value));
+            return false;
         }
     }
-    if (is_fifo != name_is_fifo(e->topic))
-        return sns_fail(e, SNS_PARAMETER,
-                        "Topic Name Reason: The name must end in .fifo if and only if the "
-                        "attribute FifoTopic is true");
+    if (is_fifo != name_is_fifo(api_queue_name(request))) {
+        bytes_put_text(error, "Topic Name Reason: The name must end in .fifo if and only if the "
+                              "attribute FifoTopic is true");
+        return false;
+    }
     if (!has_max_size) {
         add_setting(request, SETTING_MAX_MESSAGE_BYTES, SNS_DEFAULT_MESSAGE_BYTES);
         request->settings[request->setting_count - 1].is_default = true;
     }
-    metadata_put_change(&request->changes, METADATA_DEFAULT, METADATA_ATTRIBUTE,
-                        slice_from_text(METADATA_CREATED_BY), slice_from_text("SNS"));
+    if (request->operation == API_TOPIC_CREATE)
+        metadata_put_change(&request->changes, METADATA_DEFAULT, METADATA_ATTRIBUTE,
+                            slice_from_text(METADATA_CREATED_BY), slice_from_text("SNS"));
     return true;
+}
+
+static void
+add_removal(struct api_request *request, const char *name)
+{
+    metadata_put_change(&request->changes, METADATA_REMOVE, METADATA_ATTRIBUTE,
+                        slice_from_text(name), slice_of(NULL, 0));
+}
+
+bool
+sns_convert_attributes(const struct aws_attribute *list,
+                       size_t count,
+                       struct api_request *request,
+                       struct bytes *error)
+{
+    for (size_t i = 0; i < ATTRIBUTE_COUNT; i++)
+        add_removal(request, attributes[i].name);
+    add_removal(request, HAS_MAX_SIZE);
+    add_removal(request, HAS_SCOPE);
+    return assign_all(list, count, request, error);
+}
+
+static bool
+read_attributes(struct sns_exchange *e, struct api_request *request)
+{
+    const struct row *rows = e->thread_context->rows;
+    struct aws_attribute list[SNS_ROWS];
+    size_t count;
+    if (!sns_read_attributes(e, &count))
+        return false;
+    for (size_t i = 0; i < count; i++)
+        list[i] = (struct aws_attribute){rows[i].fields[0], rows[i].fields[1]};
+    bytes_clear(&e->thread_context->scratch);
+    return assign_all(list, count, request, &e->thread_context->scratch) || fail_attribute(e);
 }
 
 static bool
@@ -316,7 +365,8 @@ sns_create_topic_request(struct sns_exchange *e)
         check_creation(e) ? sns_request_new(e, API_TOPIC_CREATE, ACCESS_ADMIN, 0) : NULL;
     if (request == NULL)
         return NULL;
-    return sns_request_if(request, assign_all(e, request) && sns_read_tags(e, request, &tag_count));
+    return sns_request_if(request,
+                          read_attributes(e, request) && sns_read_tags(e, request, &tag_count));
 }
 
 bool
@@ -351,8 +401,10 @@ sns_set_topic_request(struct sns_exchange *e)
         sns_read_topic(e, "TopicArn") ? sns_request_new(e, API_TOPIC_SET, needed, 0) : NULL;
     if (request == NULL)
         return NULL;
-    return sns_request_if(request,
-                          assign(e, request, name, params_get(e->params, "AttributeValue")));
+    const struct aws_attribute given = {name, params_get(e->params, "AttributeValue")};
+    struct bytes *error = &e->thread_context->scratch;
+    bytes_clear(error);
+    return sns_request_if(request, assign(request, given, false, error) || fail_attribute(e));
 }
 
 struct api_request *

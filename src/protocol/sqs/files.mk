@@ -4,6 +4,7 @@ src_protocol_sqs_libsqs_a_SOURCES = \
 	src/protocol/sqs/attributes.c src/protocol/sqs/attributes.h \
 	src/protocol/sqs/batch.c \
 	src/protocol/sqs/canonical.c src/protocol/sqs/canonical.h \
+	src/protocol/sqs/conversion.h \
 	src/protocol/sqs/fault.c src/protocol/sqs/fault.h \
 	src/protocol/sqs/form.c src/protocol/sqs/form.h \
 	src/protocol/sqs/handle.c src/protocol/sqs/handle.h \

@@ -5,7 +5,9 @@
 #include "protocol/sqs/queue_attributes.h"
 
 #include "base/json/json.h"
+#include "base/mem.h"
 #include "protocol/http/header.h"
+#include "protocol/sqs/conversion.h"
 #include "protocol/sqs/policy.h"
 
 #include <string.h>
@@ -166,13 +168,16 @@ set_redrive_policy(struct request_state *a, struct slice text, struct api_reques
         return error;
     /* SQS lets an existing queue name itself as its dead-letter queue. The queue then
      * redelivers its messages without limit, as if it had no RedrivePolicy. */
-    bool is_own = api_request->operation == API_QUEUE_SET && slice_equal(policy.queue, a->queue);
+    bool is_definition = a->signer.key == NULL; /* See sqs_convert_attributes(). */
+    bool is_own = (api_request->operation == API_QUEUE_SET || is_definition) &&
+                  slice_equal(policy.queue, a->queue);
     struct slice target = is_own ? slice_of(NULL, 0) : policy.queue;
     if (target.size > 0 && name_is_fifo(target) != a->is_fifo)
         return sqs_refuse(FAULT_PARAMETER,
                           "The dead letter queue in RedrivePolicy must have the same "
                           "type (FIFO or standard) as its source queue.");
-    if (target.size > 0 && (access_permissions(a->signer.key, target) & ACCESS_PUBLISH) == 0)
+    if (target.size > 0 && !is_definition &&
+        (access_permissions(a->signer.key, target) & ACCESS_PUBLISH) == 0)
         return sqs_refuse(FAULT_DENIED, "The access key needs the publish permission on the dead "
                                         "letter queue in RedrivePolicy.");
     api_request->has_dead_letter_queue = true;
@@ -307,6 +312,28 @@ queue_attributes_read(struct request_state *a, struct api_request *api_request)
         api_request->settings[api_request->setting_count - 1].is_default = true;
     }
     return select_encryption(in, api_request);
+}
+
+bool
+sqs_convert_attributes(const struct aws_attribute *list,
+                       size_t count,
+                       struct api_request *request,
+                       struct bytes *error)
+{
+    struct sqs_input *in = mem_calloc(1, sizeof *in);
+    struct request_state a = {.in = in, .queue = api_queue_name(request)};
+    a.is_fifo = name_is_fifo(a.queue);
+    for (size_t i = 0; i < count && i < SQS_QUEUE_ATTRIBUTES; i++)
+        in->attributes[in->attribute_count++] =
+            (struct sqs_attribute){.name = list[i].name, .text = list[i].value};
+    for (size_t i = 0; i < COUNT; i++)
+        if (table[i].setting == STORED || table[i].shape == SHAPE_REDRIVE_POLICY)
+            add_change(request, METADATA_REMOVE, table[i].name, slice_of(NULL, 0));
+    struct sqs_error result = queue_attributes_read(&a, request);
+    if (result.fault != FAULT_NONE)
+        bytes_put_text(error, result.text);
+    mem_free(in);
+    return result.fault == FAULT_NONE;
 }
 
 struct sqs_error

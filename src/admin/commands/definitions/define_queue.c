@@ -1,6 +1,7 @@
 /* The sections "queues" and "topics". A definition means the object that `create` would make from
  * the same settings, so a setting that it omits has its default. */
 #include "admin/commands/create.h"
+#include "admin/commands/definitions/define_attributes.h"
 #include "admin/commands/definitions/define_declaration.h"
 #include "admin/commands/setting_notes.h"
 #include "admin/commands/settings.h"
@@ -36,7 +37,9 @@ struct queue_plan {
     struct record_settings_set changes; /* From the old settings, or from the defaults. */
     bool lacks_target;                  /* True if its dead-letter queue is not created yet. */
     struct bytes declaration;           /* The result of item_read_declaration(). */
-    struct bytes tag_changes;
+    struct converted_attributes attributes;
+    const char *target_name;  /* The dead-letter queue in the settings or the attributes. */
+    struct bytes tag_changes; /* They include the changes of stored attributes. */
     struct bytes metadata;
 };
 
@@ -230,6 +233,7 @@ item_find_target(struct item *item, const char *stored, struct item_target *ret_
             node_queue_settings(item->command->node, tier_of(planned), ret_target->settings);
         if (q != NULL && command_kind_of(item->command, q) == ret_target->kind)
             get_defaults(item->command, q, ret_target->settings);
+        attributes_apply_planned(stored, planned, ret_target->settings);
         for (uint32_t i = 0; i < settings->count; i++) {
             enum setting_id id = setting_find(slice_from_text(settings->children[i].key));
             if (id != SETTING_COUNT) /* The target's own item reports a wrong setting. */
@@ -274,7 +278,8 @@ read_owner(struct item *item, struct queue_plan *plan)
     if (kind_of(name, owner) != KIND_SUBSCRIPTION)
         return true;
     if (json_tree_has(item->definition, "dedicated") || json_tree_has(item->definition, "tier") ||
-        json_tree_has(item->definition, "declaration"))
+        json_tree_has(item->definition, "declaration") ||
+        json_tree_has(item->definition, "attributes"))
         return item_fail(item, EXIT_USAGE,
                          "this is the dead-letter queue of a dedicated queue, so it can have only "
                          "settings and tags");
@@ -309,7 +314,17 @@ static bool
 read_settings(struct item *item, struct queue_plan *plan)
 {
     const struct json_node *settings = json_tree_get(item->definition, "settings");
+    const char *target = setting_info(SETTING_DEAD_LETTER_QUEUE)->name;
     struct record_settings_set given = {.count = 0}, one;
+    plan->target_name = json_tree_has(settings, target) ? json_tree_get(settings, target)->text
+                                                        : plan->attributes.dead_letter_queue;
+    attributes_apply_settings(&plan->attributes, plan->spec.settings);
+    if (!json_tree_has(settings, target) && plan->target_name[0] != '\0') {
+        (void)item_at(item, "attributes", "RedrivePolicy");
+        if (!read_target(item, plan->old, plan->target_name,
+                         &plan->spec.settings[SETTING_DEAD_LETTER_QUEUE]))
+            return false;
+    }
     for (uint32_t i = 0; i < settings->count; i++) {
         const struct json_node *m = item_at(item, "settings", settings->children[i].key);
         if (strchr(m->key, '=') != NULL)
@@ -347,8 +362,6 @@ static void
 put_notes(struct item *item, const struct queue_plan *plan)
 {
     const struct json_node *given = json_tree_get(item->definition, "settings");
-    const char *target_name =
-        json_tree_get(given, setting_info(SETTING_DEAD_LETTER_QUEUE)->name)->text;
     struct noted_queue q = {
         plan->stored_name,
         plan->kind,
@@ -357,8 +370,8 @@ put_notes(struct item *item, const struct queue_plan *plan)
         plan->old,
         setting_notes_find_target(item->state, plan->spec.settings)};
     struct item_target target;
-    if (item->is_dry_run && json_tree_has(item->planned, target_name) &&
-        item_find_target(item, target_name, &target))
+    if (item->is_dry_run && json_tree_has(item->planned, plan->target_name) &&
+        item_find_target(item, plan->target_name, &target))
         q.target = target.settings;
     struct record_settings_set set = {.count = 0};
     struct bytes lines = {0};
@@ -405,7 +418,7 @@ plan_settings(struct item *item, struct queue_plan *plan)
         if (!setting_exists_for(plan->kind, id) ||
             setting_shown(wanted, id, old) == setting_shown(wanted, id, wanted[id]))
             continue;
-        const struct json_node *m = item_at(item, "settings", setting_info(id)->name);
+        (void)item_at(item, "settings", setting_info(id)->name);
         if ((id == SETTING_ARCHIVE_DAYS || id == SETTING_ARCHIVE_MAX_BYTES) &&
             (topic_is_exchange(q) || plan->declaration.size > 0))
             return item_check_code(item, FAILURE_IS_EXCHANGE);
@@ -416,7 +429,7 @@ plan_settings(struct item *item, struct queue_plan *plan)
         struct value_text to =
             command_format_setting(item->state, id, setting_shown(wanted, id, wanted[id]));
         item_compare(item, "settings", setting_info(id)->name, slice_from_text(from.text),
-                     slice_from_text(is_target ? m->text : to.text));
+                     slice_from_text(is_target ? plan->target_name : to.text));
         if (is_target && wanted[id] == TARGET_PLANNED) {
             plan->lacks_target = true;
             wanted[id] = old; /* holdfastctl sends the definition again after the target's. */
@@ -597,6 +610,7 @@ change(struct item *item, struct queue_plan *plan)
     if (item->is_foreign && !item->is_new)
         return plan->declaration.size == 0 || change_type(item, plan);
     return (item->is_new || check_existing(item, plan)) && plan_settings(item, plan) &&
+           item_plan_attributes(item, plan->old, &plan->attributes, &plan->tag_changes) &&
            plan_tags(item, plan) && (!item->is_new || check_new(item, plan)) &&
            (!item->is_changed ||
             (item_check_open(item, plan->old) && (item->is_dry_run || store(item, plan))));
@@ -629,8 +643,12 @@ finish_creation(struct item *item, const char *stored)
 static bool
 define(struct item *item, enum queue_kind noun)
 {
-    const char *const members[] = {"settings{}", "tags{}", "declaration*",
-                                   noun == KIND_QUEUE ? "dedicated?" : NULL, NULL};
+    const char *const members[] = {"settings{}",
+                                   "tags{}",
+                                   "declaration*",
+                                   "attributes*",
+                                   noun == KIND_QUEUE ? "dedicated?" : NULL,
+                                   NULL};
     char buffer[STORED_NAME_BYTES + 1];
     const char *stored = command_stored_name(noun, item->name, buffer);
     struct queue_plan plan = {
@@ -647,6 +665,7 @@ define(struct item *item, enum queue_kind noun)
     bool is_done = item_read(item, command_kind_name(noun), "create", members) &&
                    caller_require(item->command, ACCESS_TO_SEE, stored) &&
                    read_owner(item, &plan) &&
+                   item_read_attributes(item, stored, plan.old, &plan.attributes) &&
                    item_read_declaration(item, stored, plan.old, &plan.declaration);
     if (is_done)
         await_policies(item, &plan);
@@ -659,6 +678,7 @@ define(struct item *item, enum queue_kind noun)
         (void)item_tally(item, TALLY_REROUTES, 1);
     }
     bytes_fini(&plan.declaration);
+    bytes_fini(&plan.attributes.changes);
     bytes_fini(&plan.tag_changes);
     bytes_fini(&plan.metadata);
     return is_done;

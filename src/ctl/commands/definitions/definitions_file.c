@@ -59,17 +59,33 @@ refer_argument(struct references *r, const struct definition *d, const char *nam
     refer_original(r, entry, json_tree_get(json_tree_get(entry, "arguments"), name), is_topic);
 }
 
+/* Returns the dead-letter queue in the settings, or else in the attribute RedrivePolicy. The result
+ * borrows from `queue` or `buffer`. */
 static const char *
-dead_target_of(const struct json_node *queue)
+dead_target_of(const struct json_node *queue, char buffer[STORED_NAME_BYTES + 1])
 {
-    return json_tree_get(json_tree_get(queue, "settings"), "dead-letter-queue")->text;
+    const struct json_node *settings = json_tree_get(queue, "settings");
+    const char *text = json_tree_get(json_tree_get(queue, "attributes"), "RedrivePolicy")->text;
+    struct json_tree_error error;
+    struct json_node policy;
+    if (text[0] == '\0' || json_tree_has(settings, "dead-letter-queue"))
+        return json_tree_get(settings, "dead-letter-queue")->text;
+    const char *colon =
+        json_tree_parse(slice_from_text(text), strlen(text), &policy, &error) == ST_OK
+            ? strrchr(json_tree_get(&policy, "deadLetterTargetArn")->text, ':')
+            : NULL;
+    bool is_other = colon != NULL && strcmp(colon + 1, queue->key) != 0;
+    (void)snprintf(buffer, STORED_NAME_BYTES + 1, "%s", is_other ? colon + 1 : "");
+    json_tree_fini(&policy);
+    return buffer;
 }
 
 static void
 queue_references_cb(const struct definition *d, struct references *r)
 {
+    char target[STORED_NAME_BYTES + 1];
     refer(r, "", d->owner != NULL ? d->owner->key : "");
-    refer(r, "", dead_target_of(d->node));
+    refer(r, "", dead_target_of(d->node, target));
     size_t count = r->count;
     refer_argument(r, d, "x-dead-letter-exchange", true);
     if (r->count == count)
@@ -210,11 +226,12 @@ definition_stage(const struct definitions *file, const struct definition *d, boo
 {
     const struct json_node *queues = json_tree_get(&file->root, "queues");
     enum stage stage = d->section->stage;
+    char target[STORED_NAME_BYTES + 1];
     if (stage != STAGE_QUEUES)
         return stage == STAGE_SUBSCRIPTIONS && is_new ? STAGE_NEW_SUBSCRIPTIONS : stage;
     for (const char *name = d->node->key; stage < STAGE_CYCLES; stage++) {
         const struct json_node *owner = find_owner(queues, name);
-        name = owner != NULL ? owner->key : dead_target_of(json_tree_get(queues, name));
+        name = owner != NULL ? owner->key : dead_target_of(json_tree_get(queues, name), target);
         if (name[0] == '\0')
             break;
     }
