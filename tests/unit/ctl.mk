@@ -2,6 +2,7 @@ check_PROGRAMS += tests/unit/test-ctl
 tests_unit_test_ctl_SOURCES = \
 	tests/unit/ctl/main.c \
 	tests/unit/ctl/suites.h \
+	tests/unit/ctl/test_aws.c \
 	tests/unit/ctl/test_exit.c \
 	tests/unit/ctl/test_login.c \
 	tests/unit/ctl/test_notices.c \

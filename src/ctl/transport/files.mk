@@ -3,6 +3,9 @@ noinst_LIBRARIES += src/ctl/transport/libctl_transport.a
 src_ctl_transport_libctl_transport_a_CFLAGS = $(AM_CFLAGS) $(CURL_CFLAGS)
 src_ctl_transport_libctl_transport_a_SOURCES = \
 	src/ctl/transport/access_key.c src/ctl/transport/access_key.h \
+	src/ctl/transport/aws.c src/ctl/transport/aws.h \
+	src/ctl/transport/aws_endpoint.c src/ctl/transport/aws_endpoint.h \
+	src/ctl/transport/aws_xml.c src/ctl/transport/aws_xml.h \
 	src/ctl/transport/context.c src/ctl/transport/context.h \
 	src/ctl/transport/foreign_broker.c src/ctl/transport/foreign_broker.h \
 	src/ctl/transport/endpoint.c src/ctl/transport/endpoint.h \

@@ -2,6 +2,7 @@
 #include "ctl/transport/foreign_broker.h"
 
 #include "ctl/cli/exit.h"
+#include "ctl/transport/aws_endpoint.h"
 #include "ctl/transport/outgoing.h"
 
 #include <assert.h>
@@ -50,13 +51,14 @@ copy_variable(const char *name, const char *blanks, char out[FOREIGN_TEXT_BYTES]
 static enum ctl_exit
 complete_sqs(const struct options *o, struct foreign_broker *b)
 {
-    int end = 0;
+    struct aws_endpoint amazon;
     if (o->management != NULL)
         return ctl_fail(o, CTL_USAGE, "--management applies only to an amqp:// or amqps:// broker");
     if (b->user[0] != '\0' || b->password[0] != '\0' || b->vhost[0] != '\0')
         return ctl_fail(o, CTL_USAGE, "the URL of SQS takes no login or path: use %s", b->url);
-    (void)sscanf(b->host, "sqs.%63[a-z0-9-].amazonaws.com%n", b->region, &end);
-    if (end == 0 && !copy_variable("AWS_REGION", " \t\r\n", b->region))
+    if (aws_endpoint_of_host(b->host, &amazon))
+        strcpy(b->region, amazon.region);
+    else if (!copy_variable("AWS_REGION", " \t\r\n", b->region))
         return ctl_fail(o, CTL_USAGE, "%s names no region: set AWS_REGION", b->url);
     if (!copy_variable("AWS_ACCESS_KEY_ID", " \t\r\n", b->user) ||
         !copy_variable("AWS_SECRET_ACCESS_KEY", " \t\r\n", b->password))
@@ -178,10 +180,8 @@ explain_status(const struct options *o,
                     status);
 }
 
-/* Makes a transfer connect to the host of `text`, but ask for `name` and verify it. Returns a list that
- * must outlive the transfer. */
-static struct curl_slist *
-expect_name(CURL *curl, const char *text, const char *name)
+struct curl_slist *
+foreign_broker_expect_name(void *curl, const char *text, const char *name)
 {
     char host[FOREIGN_TEXT_BYTES], rule[FOREIGN_TEXT_BYTES + 3];
     char *renamed = NULL;
@@ -214,8 +214,9 @@ foreign_broker_get(const struct options *o,
     bytes_clear(body);
     bytes_printf(&url, "%s%s%c", b->management, path, 0);
     CURL *curl = outgoing_new_transfer(&(struct outgoing){.url = (char *)url.data, .ca = b->ca});
-    struct curl_slist *route =
-        b->tls_name != NULL ? expect_name(curl, (char *)url.data, b->tls_name) : NULL;
+    struct curl_slist *route = b->tls_name != NULL
+                                   ? foreign_broker_expect_name(curl, (char *)url.data, b->tls_name)
+                                   : NULL;
     (void)curl_easy_setopt(curl, CURLOPT_USERNAME, b->user);
     (void)curl_easy_setopt(curl, CURLOPT_PASSWORD, b->password);
     (void)curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, body_cb);

@@ -44,6 +44,10 @@ void foreign_broker_fini(struct foreign_broker *b);
 /* Appends `text` as one component of a URL's path. */
 void foreign_broker_put_escaped(struct bytes *out, const char *text);
 
+/* Makes a libcurl handle connect to the host of the URL `text`, but ask for `name` and verify it. Returns
+ * a list, which the caller frees after the handle. */
+struct curl_slist *foreign_broker_expect_name(void *curl, const char *text, const char *name);
+
 /* Sends GET for `path`, such as "/api/overview", to the management API, and replaces `body` with the
  * reply. Returns CTL_DONE for the status 200. Otherwise prints an error, unless ctl_silence() is in
  * effect, and returns CTL_DENIED for 401 and 403, CTL_NOT_FOUND for 404 and 405, or another code. */

@@ -7,6 +7,7 @@ int
 main(void)
 {
     SRunner *runner = srunner_create(options_suite());
+    srunner_add_suite(runner, aws_suite());
     srunner_add_suite(runner, table_suite());
     srunner_add_suite(runner, tally_suite());
     srunner_add_suite(runner, terminal_suite());

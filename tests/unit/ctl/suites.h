@@ -4,6 +4,7 @@
 
 #include <check.h>
 
+Suite *aws_suite(void);
 Suite *reply_suite(void);
 Suite *exit_suite(void);
 Suite *login_suite(void);

@@ -7,6 +7,7 @@
 #include "ctl/commands/migrate/cluster_side.h"
 #include "ctl/commands/migrate/copy.h"
 #include "ctl/commands/migrate/rabbit_side.h"
+#include "ctl/commands/migrate/sqs_side.h"
 #include "ctl/transport/https.h"
 #include "ctl/transport/listeners.h"
 
@@ -151,7 +152,7 @@ open_source(const struct options *o,
             struct migrate_source **ret_source)
 {
     if (b->kind == FOREIGN_SQS)
-        return ctl_fail(o, CTL_FAILED, "this build cannot move the messages of SQS");
+        return sqs_source_open(o, b, ret_source);
     return rabbit_source_open(o, b, ret_source);
 }
 
@@ -161,7 +162,7 @@ open_target(const struct options *o,
             struct migrate_target **ret_target)
 {
     if (b->kind == FOREIGN_SQS)
-        return ctl_fail(o, CTL_FAILED, "this build cannot move the messages of SQS");
+        return sqs_target_open(o, b, ret_target);
     return rabbit_target_open(o, b, ret_target);
 }
 
