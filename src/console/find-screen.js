@@ -147,22 +147,27 @@ function outcomeTable(outcomes) {
 const hasFailed = ({ state, reason }) => state === "dead" || (state === "waiting" && Boolean(reason));
 
 /**
- * Lists the exact matches first, and within both kinds the failed messages.
+ * Lists the exact matches first, and within both kinds the failed messages. A further exact match replaces the
+ * table, which would otherwise put it last while the pointer is there.
  *
  * @type {(label: string, messages: any[], places: object[]) => Element}
  */
 const messageTable = (label, messages, places) =>
-  table({
-    label,
-    columns: [
-      { title: "Match", cell: ({ exact }) => (exact ? h("b.word", "Exact") : h("span.badge", "Partial")) },
-      { title: "Publisher's id", kind: "name", cell: ({ job, publisher_id }) => job ?? publisher_id ?? amount(null) },
-      ...places,
-      { title: "Body", kind: "cut body", cell: (message) => preview({ ...message, job: undefined }) },
-    ],
-    rows: messages.toSorted((a, b) => b.exact - a.exact || hasFailed(b) - hasFailed(a)),
-    key: (message) => `${message.queue} ${message.id}`,
-  });
+  h(
+    "div",
+    { "data-key": messages.filter(({ exact }) => exact).length },
+    table({
+      label,
+      columns: [
+        { title: "Match", cell: ({ exact }) => (exact ? h("b.word", "Exact") : h("span.badge", "Partial")) },
+        { title: "Publisher's id", kind: "name", cell: ({ job, publisher_id }) => job ?? publisher_id ?? amount(null) },
+        ...places,
+        { title: "Body", kind: "cut body", cell: (message) => preview({ ...message, job: undefined }) },
+      ],
+      rows: messages.toSorted((a, b) => b.exact - a.exact || hasFailed(b) - hasFailed(a)),
+      key: (message) => `${message.queue} ${message.id}`,
+    }),
+  );
 
 const QUEUE_COLUMNS = [
   { title: "Queue", kind: "cut", cell: (message) => queueLink(message.queue) },
