@@ -6,8 +6,6 @@
 #include "base/text/printable.h"
 #include "base/text/virtual_host.h"
 #include "ctl/cli/output.h"
-#include "queue/topic/topic_fields.h"
-#include "rpc/declaration.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -161,14 +159,14 @@ put_arguments(struct exporter *e, const struct definition *d, const char *type)
                                        json_tree_get(declaration, "ignored_arguments")};
     json_object_begin(&e->w, "arguments");
     if (type != nullptr)
-        json_put_string(&e->w, QUEUE_TYPE_ARGUMENT, type);
+        json_put_string(&e->w, "x-queue-type", type);
     for (size_t n = 0; n < sizeof lists / sizeof lists[0]; n++) {
         for (uint32_t i = 0; i < lists[n]->count; i++) {
             const struct json_node *m = &lists[n]->children[i];
             const char *only = type != nullptr ? look_up(TYPED_ARGUMENTS, m->key) : nullptr;
             if ((only != nullptr && strcmp(only, type) != 0) || json_tree_has(m, "base64"))
                 note(e, d, "omitted, because RabbitMQ would refuse it: the argument ", m->key);
-            else if (strcmp(m->key, QUEUE_TYPE_ARGUMENT) != 0)
+            else if (strcmp(m->key, "x-queue-type") != 0)
                 json_put_tree(&e->w, m->key, m);
         }
     }
@@ -180,10 +178,10 @@ queue_type_of(const struct exporter *e, const struct definition *d)
 {
     const struct json_node *declaration = json_tree_get(d->node, "declaration");
     const char *argument =
-        json_tree_get(json_tree_get(declaration, "arguments"), QUEUE_TYPE_ARGUMENT)->text;
+        json_tree_get(json_tree_get(declaration, "arguments"), "x-queue-type")->text;
     if (json_tree_has(declaration, "type"))
         return json_tree_get(declaration, "type")->text;
-    if (strcmp(argument, QUEUE_TYPE_ANY) == 0)
+    if (strcmp(argument, "any") == 0)
         return "classic";
     return argument[0] != '\0' ? argument : default_type_of(e, d);
 }
@@ -245,15 +243,15 @@ put_queue(struct exporter *e, const struct definition *d, const char *name)
 static void
 put_queue_cb(struct exporter *e, const struct definition *d)
 {
-    char dlq[STORED_NAME_BYTES + sizeof SUBSCRIPTION_DLQ_SUFFIX];
+    char dlq[STORED_NAME_BYTES + sizeof ".dlq"];
     const char *name = original_name_of(e, d->node->key);
-    if (name[0] == '\0' || slice_begins_with(slice_from_text(name), STANDARD_NAME_PREFIX)) {
+    if (name[0] == '\0' || slice_begins_with(slice_from_text(name), RABBITMQ_OWN_PREFIX)) {
         note(e, d, "omitted, because RabbitMQ would refuse its name", "");
         return;
     }
     put_queue(e, d, name);
     note_settings(e, d);
-    (void)snprintf(dlq, sizeof dlq, "%s" SUBSCRIPTION_DLQ_SUFFIX, d->node->key);
+    (void)snprintf(dlq, sizeof dlq, "%s.dlq", d->node->key);
     if (json_tree_has(d->node, "dedicated") &&
         definitions_find_item(e->live, "queues", dlq) == nullptr)
         put_queue(e, d, original_name_of(e, dlq));
@@ -270,7 +268,7 @@ put_exchange_cb(struct exporter *e, const struct definition *d)
         return;
     }
     note_settings(e, d);
-    if (slice_begins_with(slice_from_text(name), STANDARD_NAME_PREFIX))
+    if (slice_begins_with(slice_from_text(name), RABBITMQ_OWN_PREFIX))
         return;
     if (slice_begins_with(slice_from_text(type), "x-"))
         note(e, d, "before the import, enable RabbitMQ's plugin for the type ", type);

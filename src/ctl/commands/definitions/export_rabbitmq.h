@@ -5,6 +5,9 @@
 #include "ctl/cli/options.h"
 #include "ctl/commands/definitions/definitions_file.h"
 
+/* Only RabbitMQ itself creates queues and exchanges with such names. */
+#define RABBITMQ_OWN_PREFIX "amq."
+
 /* Prints the file, and a note for everything that it omits. */
 enum ctl_exit export_rabbitmq(const struct options *o, const struct definitions *live) MUST_USE;
 

@@ -4,7 +4,6 @@
 
 #include "ctl/cli/output.h"
 #include "ctl/commands/definitions/export_rabbitmq.h"
-#include "rpc/declaration.h"
 
 #include <string.h>
 
@@ -133,7 +132,7 @@ is_defined(const struct host_list *l, const struct json_node *entry, const struc
 {
     const struct slice name = slice_from_text(json_tree_get(entry, "name")->text);
     if (strcmp(l->name, "exchanges") == 0)
-        return name.size > 0 && !slice_begins_with(name, STANDARD_NAME_PREFIX);
+        return name.size > 0 && !slice_begins_with(name, RABBITMQ_OWN_PREFIX);
     if (strcmp(l->name, "bindings") != 0)
         return json_tree_get(entry, "exclusive")->type != JSON_TRUE;
     if (has_text(entry, "source", ""))
