@@ -23,8 +23,8 @@
 /* The source owns it, because close_cb needs it after the loop has freed its queues. */
 struct sqs_queue {
     struct sqs_queue *next;
-    uint64_t hidden;   /* The number of its messages that this source hides. */
-    uint64_t expected; /* Its ready messages at the last count, without those received since. */
+    uint64_t hidden;      /* The number of its messages that this source hides. */
+    uint64_t expected;    /* Its ready messages at the last count, without those received since. */
     size_t receives;      /* The number of concurrent receives that it has recently filled. */
     size_t message_bytes; /* The size of the largest message in its last round. */
     char url[];
