@@ -6,6 +6,9 @@
 
 #include <string.h>
 
+#define QUEUES                                                                                     \
+    "/api/queues/%s?enable_queue_totals=true&columns=name,type,exclusive,auto_delete,arguments,"   \
+    "policy,effective_policy_definition,messages,messages_unacknowledged,message_bytes_ready"
 #define POLICIES   "/api/policies/%s"
 #define DEFINITION "effective_policy_definition"
 
@@ -31,8 +34,9 @@ get(const struct options *o, const struct foreign_broker *b, const char *path, s
 }
 
 /* The row of a classic queue has the definition of its policy only together with its statistics, which
- * come late and can be turned off. This function then adds it from `policies`, which it reads once. */
-static enum ctl_exit
+ * come late and can be turned off. This function then adds it from `policies`, which it reads once.
+ * A user who may not list the policies has only the statistics. */
+static void
 add_policy(const struct options *o,
            const struct foreign_broker *b,
            struct bytes *policies,
@@ -42,16 +46,21 @@ add_policy(const struct options *o,
     struct json_object policy = {};
     struct slice element;
     if (name.size == 0 || json_find(row, DEFINITION) != NULL || json_find(row, "exclusive") == NULL)
-        return CTL_DONE;
-    const enum ctl_exit code = policies->size == 0 ? get(o, b, POLICIES, policies) : CTL_DONE;
+        return;
+    const bool was_silenced = o->state->is_silenced;
+    o->state->is_silenced = true;
+    if (policies->size == 0 && get(o, b, POLICIES, policies) != CTL_DONE) {
+        bytes_clear(policies);
+        bytes_put_text(policies, "[]");
+    }
+    o->state->is_silenced = was_silenced;
     struct slice rest = slice_of(policies->data, policies->size);
-    while (code == CTL_DONE && row->count < JSON_MEMBERS_MAX && reply_next(&rest, &element))
+    while (row->count < JSON_MEMBERS_MAX && reply_next(&rest, &element))
         if (reply_parse(element, &policy) && slice_equal(reply_text(&policy, "name"), name) &&
             json_find(&policy, "definition") != NULL)
             row->members[row->count++] = (struct json_member){
                 slice_from_text(DEFINITION), json_find(&policy, "definition")->value, JSON_OBJECT};
     json_object_fini(&policy);
-    return code;
 }
 
 enum ctl_exit
@@ -68,15 +77,28 @@ rabbit_list_read(const struct options *o,
     struct slice rest = slice_of(list.data, list.size);
     while (code == CTL_DONE && reply_next(&rest, &element)) {
         char name[FOREIGN_TEXT_BYTES] = "";
-        if (!reply_parse(element, &row) || !reply_copy_text(&row, "name", name, sizeof name))
+        if (!reply_parse(element, &row) || !reply_copy_text(&row, "name", name, sizeof name)) {
             code = ctl_fail(o, CTL_FAILED, "cannot parse a row from %s", b->management);
-        else if (name[0] != '\0' && (code = add_policy(o, b, &policies, &row)) == CTL_DONE)
+        } else if (name[0] != '\0') {
+            add_policy(o, b, &policies, &row);
             row_cb(ctx, name, &row);
+        }
     }
     json_object_fini(&row);
     bytes_fini(&policies);
     bytes_fini(&list);
     return code;
+}
+
+enum ctl_exit
+rabbit_queues_read(const struct options *o,
+                   const struct foreign_broker *b,
+                   rabbit_row_cb *row_cb,
+                   void *ctx)
+{
+    const enum ctl_exit code = rabbit_list_read(o, b, QUEUES, row_cb, ctx);
+    return code != CTL_DONE ? code
+                            : rabbit_list_read(o, b, QUEUES "&disable_stats=true", row_cb, ctx);
 }
 
 struct slice

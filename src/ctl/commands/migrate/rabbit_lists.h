@@ -6,10 +6,6 @@
 #include "ctl/transport/foreign_broker.h"
 
 /* In the path of a list, %s stands for the virtual host. */
-#define RABBIT_QUEUES                                                                              \
-    "/api/queues/"                                                                                 \
-    "%s?enable_queue_totals=true&columns=name,type,exclusive,auto_delete,arguments,policy,"        \
-    "effective_policy_definition,messages,messages_unacknowledged,message_bytes_ready"
 #define RABBIT_EXCHANGES   "/api/exchanges/%s"
 #define RABBIT_CONNECTIONS "/api/vhosts/%s/connections"
 
@@ -22,6 +18,14 @@ enum ctl_exit rabbit_list_read(const struct options *o,
                                const char *path,
                                rabbit_row_cb *row_cb,
                                void *ctx) MUST_USE;
+
+/* Calls row_cb twice for each queue, because neither of the API's lists is sufficient. The first row is
+ * complete, but can be several seconds old. The second has the current policy, but may lack the
+ * operator policy and the sizes. */
+enum ctl_exit rabbit_queues_read(const struct options *o,
+                                 const struct foreign_broker *b,
+                                 rabbit_row_cb *row_cb,
+                                 void *ctx) MUST_USE;
 
 /* Returns the raw value of the member `key` of the object `member` in a row. Its data is NULL if there
  * is none. */

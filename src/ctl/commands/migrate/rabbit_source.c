@@ -31,7 +31,7 @@ struct source_queue {
     /* What the management API has last reported: */
     uint64_t unacked;
     uint64_t unacked_since_ms; /* Since when `unacked` cannot be this tool's, or 0. */
-    bool is_listed;
+    bool is_declared;
 };
 
 enum consumer_state {
@@ -79,9 +79,10 @@ queue_row_cb(void *ctx, const char *name, const struct json_object *row)
     const bool is_temporary = reply_bool(row, "exclusive") || reply_bool(row, "auto_delete");
     q->rule = is_stream ? RULE_STREAM : is_temporary ? RULE_TEMPORARY : RULE_COPY;
     q->ready = q->rule == RULE_COPY ? 0 : reply_u64(row, "messages");
-    q->has_dead_letter_exchange = rabbit_row_has_setting(row, "dead-letter-exchange");
-    q->has_ttl = rabbit_row_has_setting(row, "message-ttl");
-    data->is_listed = true;
+    q->has_dead_letter_exchange |= rabbit_row_has_setting(row, "dead-letter-exchange");
+    q->has_ttl |= rabbit_row_has_setting(row, "message-ttl");
+    /* Only its own connection may declare an exclusive queue. */
+    data->is_declared = !reply_bool(row, "exclusive");
     data->unacked = reply_u64(row, "messages_unacknowledged");
     data->unacked_since_ms = data->unacked == 0 ? 0 : data->unacked_since_ms ?: now_monotonic_ms();
 }
@@ -104,10 +105,10 @@ list_cb(struct migrate_source *source, struct migrate_queues *queues)
     const struct rabbit_link *l = &((struct rabbit_source *)source)->link;
     for (size_t i = 0; i < queues->count; i++) {
         queues->items[i]->ready = queues->items[i]->pending = 0;
-        data_of(queues->items[i])->is_listed = false;
+        queues->items[i]->has_ttl = queues->items[i]->has_dead_letter_exchange = false;
+        data_of(queues->items[i])->is_declared = false;
     }
-    const enum ctl_exit code =
-        rabbit_list_read(l->o, l->broker, RABBIT_QUEUES, queue_row_cb, queues);
+    const enum ctl_exit code = rabbit_queues_read(l->o, l->broker, queue_row_cb, queues);
     return code != CTL_DONE
                ? code
                : rabbit_list_read(l->o, l->broker, RABBIT_EXCHANGES, exchange_row_cb, queues);
@@ -118,6 +119,10 @@ static void
 store_count_cb(struct migrate_queue *q, struct rabbit_count count)
 {
     struct source_queue *data = data_of(q);
+    if (q->rule == RULE_STREAM || q->rule == RULE_TEMPORARY) {
+        q->ready = q->rule == RULE_STREAM ? max_u64(q->ready, count.ready) : count.ready;
+        return;
+    }
     const bool is_consumed = count.consumers > 0 && q->refused == 0;
     const bool is_foreign =
         data->unacked_since_ms != 0 && now_monotonic_ms() > data->unacked_since_ms + 2 * STALE_MS;
@@ -134,7 +139,7 @@ static bool
 is_declared(const struct migrate_queue *q)
 {
     const struct source_queue *data = q->source_data;
-    return data != NULL && data->is_listed && q->rule != RULE_STREAM && q->rule != RULE_TEMPORARY;
+    return data != NULL && data->is_declared;
 }
 
 static enum ctl_exit

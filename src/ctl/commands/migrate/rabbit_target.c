@@ -83,9 +83,9 @@ static void
 queue_row_cb(void *ctx, const char *name, const struct json_object *row)
 {
     struct target_queue *data = data_of(ctx, name);
-    data->max_messages = rabbit_row_limit(row, "max-length");
-    data->max_bytes = rabbit_row_limit(row, "max-length-bytes");
-    data->listed_bytes = reply_u64(row, "message_bytes_ready");
+    data->max_messages = min_u64(data->max_messages, rabbit_row_limit(row, "max-length"));
+    data->max_bytes = min_u64(data->max_bytes, rabbit_row_limit(row, "max-length-bytes"));
+    data->listed_bytes = max_u64(data->listed_bytes, reply_u64(row, "message_bytes_ready"));
 }
 
 static enum ctl_exit
@@ -94,7 +94,12 @@ list_if_due(struct rabbit_target *t)
     const struct rabbit_link *l = &t->link;
     if (t->listed_ms != 0 && now_monotonic_ms() < t->listed_ms + LIST_EVERY_MS)
         return CTL_DONE;
-    enum ctl_exit code = rabbit_list_read(l->o, l->broker, RABBIT_QUEUES, queue_row_cb, t);
+    for (size_t i = 0; i < t->listed.count; i++) {
+        struct target_queue *data = t->listed.items[i]->target_data;
+        data->max_messages = data->max_bytes = UINT64_MAX;
+        data->listed_bytes = 0;
+    }
+    enum ctl_exit code = rabbit_queues_read(l->o, l->broker, queue_row_cb, t);
     t->listed_ms = code == CTL_DONE ? now_monotonic_ms() : 0;
     return code;
 }
@@ -242,7 +247,7 @@ send_items(struct rabbit_target *t, struct migrate_batch *batch, size_t first, s
     const amqp_bytes_t exchange = exchange_of(q->name, buffer);
     struct published sent = {.first_tag = t->next_tag};
     enum ctl_exit code = CTL_DONE;
-    if (data->max_messages != UINT64_MAX || data->max_bytes != UINT64_MAX)
+    if (data->max_messages != UINT64_MAX || data->max_bytes != UINT64_MAX || t->listed_ms == 0)
         code = count(t, &(struct migrate_queues){&q, 1});
     if (code == CTL_DONE && data->bound_epoch != t->epoch &&
         (code = bind_exchange(t, q->name, exchange)) == CTL_DONE)
