@@ -45,6 +45,7 @@ tests_model_holdfast_model_SOURCES = \
 	tests/model/world/leader.c \
 	tests/model/world/limits.h \
 	tests/model/world/listing.c \
+	tests/model/world/moved.c \
 	tests/model/world/node.c \
 	tests/model/world/observer.c tests/model/world/observer.h \
 	tests/model/world/operator.c \

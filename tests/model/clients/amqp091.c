@@ -580,7 +580,7 @@ disconnect(struct client *c, bool is_orderly)
 static const struct operation operations[] = {
     {"publish",
      " first count size route color x-delay expiration priority durability transaction ack"
-     " mixed rollback unconfirmed cc bcc x-death ",
+     " mixed rollback unconfirmed cc bcc x-death moved ",
      publish},
     {"consume", " prefetch auto-ack rejects fails no-ack transaction ", consume},
     {"credit", " prefetch ", change_prefetch},

@@ -409,7 +409,8 @@ clients_prepare(const struct line *l)
     struct result result;
     begin(c, &result, 0);
     const struct operation *op = find_operation(c, l);
-    c->is_prepared = op != NULL && op->run != NULL && c->type->prepare(c, l);
+    c->is_prepared =
+        op != NULL && op->run != NULL && !line_has(l, "moved") && c->type->prepare(c, l);
     finish(c);
 }
 
@@ -433,6 +434,10 @@ run(struct client *c, const struct operation *op, const struct line *l)
             (void)client_skip(c, "the client has no connection");
     } else if (op->run == NULL) {
         settle(c, l);
+    } else if (line_has(l, "moved")) {
+        const struct serials all = serials_of(l);
+        serials_set_result((struct serials){all.first, all.first + world_write_moved(l, c->result)},
+                           PUBLISH_CONFIRMED);
     } else if (!c->is_prepared && !c->type->prepare(c, l)) {
         return;
     } else if (line_is(l, "consume")) {

@@ -624,7 +624,7 @@ disconnect(struct client *c, bool is_orderly)
 }
 
 static const struct operation operations[] = {
-    {"publish", " first count size key route color delay dedup batch ", publish},
+    {"publish", " first count size key route color delay dedup batch moved ", publish},
     {"receive", " count lease wait attempt ", receive},
     {"browse", " count wait ", browse},
     {"poll", " count lease wait ", start_poll},

@@ -579,8 +579,8 @@ take_obligation(struct object *q, const struct observation *o)
 static struct content
 content_of(const struct script_message *m, const struct object *target)
 {
-    bool uses_default =
-        !line_has(model.line, "durability") && (m->by == BY_LIBRARY || m->by == BY_SQS);
+    bool uses_default = !line_has(model.line, "durability") && !line_has(model.line, "moved") &&
+                        (m->by == BY_LIBRARY || m->by == BY_SQS);
     uint64_t durability = uses_default ? target->settings[DEFAULT_DURABILITY] : m->durability;
     return (struct content){
         .m = m,
@@ -602,7 +602,7 @@ static uint64_t
 delay_of(const struct script_message *m)
 {
     uint64_t delay_ms = m->by == BY_AMQP091 ? NEVER : m->delay_ms;
-    return delay_ms == NEVER && m->by == BY_BASE ? 0 : delay_ms;
+    return delay_ms == NEVER && (m->by == BY_BASE || line_has(model.line, "moved")) ? 0 : delay_ms;
 }
 
 static bool
@@ -686,6 +686,8 @@ publish_begin(const struct line *l)
     unsigned first = (unsigned)line_number(l, "first", 0);
     for (unsigned i = 0; i < line_number(l, "count", 1); i++)
         publish_one(script_message(first + i), object_named(l->words[1]));
+    for (struct copy *c = model.owed; c != NULL && line_has(l, "moved"); c = c->next)
+        c->is_operator_work |= c->cause == PUBLISHED && c->content.m->serial >= first;
     /* x-overflow=reject-publish does not tell a publisher without confirms. */
     for (struct copy *c = model.owed; c != NULL && line_has(l, "unconfirmed"); c = c->next)
         c->is_optional |= c->queue->is_declared && c->queue->settings[ON_OVERFLOW] != DROP_HEAD;
@@ -745,6 +747,15 @@ may_be_rejected(const struct script_message *m, const struct object *target)
     return false;
 }
 
+/* A moved message waits instead of displacing another one, and needs format version 3. */
+static bool
+may_stay_at_source(const struct object *q)
+{
+    return !model.has_bin_notes || q->settings[MAX_LENGTH] < UNLIMITED ||
+           q->settings[MAX_LENGTH_BYTES] < UNLIMITED || q->settings[MESSAGE_TTL] == 0 ||
+           is_limited_key(q->creator);
+}
+
 void
 publish_note_duration(const struct script_message *m)
 {
@@ -778,6 +789,9 @@ publish_end(const struct line *l)
         has_reason = has_reason || may_be_rejected(m, object_named(l->words[1])) ||
                      (m->original != NULL && !model.was_stored[m->original->serial]);
         if (m->result == PUBLISH_REJECTED || m->result == PUBLISH_UNKNOWN)
+            failed = m->serial;
+        if (m->result == PUBLISH_UNSENT && line_has(l, "moved") &&
+            !may_stay_at_source(object_named(l->words[1])))
             failed = m->serial;
     }
     REQUIRE(failed == 0 || has_reason, "Live", "message %u was rejected without a reason", failed);

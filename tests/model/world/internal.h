@@ -293,6 +293,9 @@ uint64_t reply_number(const struct json_object *reply, const char *name);
 
 /* --- backup.c --- */
 
+/* Runs the line `rewrite`. */
+void moved_repeat(struct result *ret_result);
+
 /* These run the lines `restore`, `migrate` and `fence`. */
 void backup_run_restore(const struct line *l, struct result *ret_result);
 void backup_run_migration(const struct line *l, struct result *ret_result);

@@ -348,6 +348,8 @@ world_operate(const struct line *l, struct result *ret_result)
         backup_run_restore(l, ret_result);
     } else if (line_is(l, "migrate")) {
         backup_run_migration(l, ret_result);
+    } else if (line_is(l, "rewrite")) {
+        moved_repeat(ret_result);
     } else if (line_is(l, "fence")) {
         backup_run_fence(l, ret_result);
     } else if (line_is(l, "crash")) {

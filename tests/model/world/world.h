@@ -49,6 +49,9 @@ void world_finish(void);
 
 /* --- For the clients --- */
 
+/* Writes the messages of a publish line with `migrate write`, and returns how many of them are stored. */
+unsigned world_write_moved(const struct line *l, struct result *ret_result);
+
 /* These fail the run if a power failure could still undo what a client has just been told. The reply
  * to the close of an AMQP connection confirms all acks and rejections of that stream.number. */
 void world_confirms_publish(unsigned serial);
