@@ -1,0 +1,121 @@
+// Moves messages between a real RabbitMQ and a cluster with `holdfastctl migrate`, for what only RabbitMQ has.
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { test } from "node:test";
+import { closeAll, connect, get, openChannel, publish } from "../../e2e/amqp091/support.mjs";
+import { EXIT } from "../../e2e/lib/ctl.mjs";
+import { until } from "../../e2e/lib/harness.mjs";
+import { drain, fill, numbers, resultOf, startMigration } from "../../e2e/lib/migration.mjs";
+import { RABBITMQ_API_URL, RABBITMQ_URL, startRabbitMQ } from "../rabbitmq.mjs";
+import { Fixture } from "../support.mjs";
+
+const COUNT = 5000;
+const WAIT_MS = 300000;
+const QUORUM = { arguments: { "x-queue-type": "quorum" } };
+const BROKER = [RABBITMQ_URL.replace("//", "//guest:guest@"), "--management", RABBITMQ_API_URL, "--json", "--yes"];
+
+const fixture = new Fixture("rabbitmq-migrate");
+
+const start = (verb, queue, ...more) =>
+  startMigration(fixture.cluster, [verb, ...BROKER, ...(queue ? ["--queue", queue] : []), ...more]);
+const countOf = async (channel, queue) => (await channel.checkQueue(queue)).messageCount;
+
+async function api(method, path, body) {
+  const headers = { authorization: `Basic ${btoa("guest:guest")}`, "content-type": "application/json" };
+  const response = await fetch(`${RABBITMQ_API_URL}/api/${path}`, { method, headers, body: JSON.stringify(body) });
+  assert.ok(response.ok, `${path}: ${response.status}`);
+  return response;
+}
+
+/** Closes the tool's connections. The management API lists them late, and also some that have ended. */
+async function disconnectTool() {
+  for (const { name, client_properties: client } of await (await api("GET", "connections")).json())
+    if (client?.connection_name === "holdfastctl migrate")
+      await api("DELETE", `connections/${encodeURIComponent(name)}`).catch(() => {});
+}
+
+test("migrate moves messages from RabbitMQ and back", async (t) => {
+  await startRabbitMQ(t, fixture, { hasApi: true });
+  t.after(closeAll);
+  const rabbit = await openChannel(await connect(RABBITMQ_URL));
+  const key = fixture.cluster.info.access_key;
+  const here = await openChannel(await connect(fixture.node.amqp_login, { key }));
+  const declare = (queue, options) => Promise.all([rabbit, here].map((channel) => channel.assertQueue(queue, options)));
+
+  await t.test(
+    "a signal leaves a quorum queue without redeliveries, and the order stays in both directions",
+    async () => {
+      await declare("ordered", QUORUM);
+      await fill(rabbit, "ordered", numbers(COUNT));
+      const run = start("from", "ordered", "--follow");
+      await until(() => countOf(here, "ordered"), WAIT_MS, 1);
+      run.child.kill("SIGINT");
+      await run.ended;
+      assert.equal((await resultOf(start("from", "ordered"))).row.ordered.redelivered, 0);
+      assert.equal((await resultOf(start("to", "ordered"))).moved, COUNT);
+      assert.deepEqual(await drain(rabbit, "ordered"), numbers(COUNT));
+    },
+  );
+
+  await t.test("a dead letter returns to its origin, and a redelivery loses x-delivery-count", async () => {
+    await declare("failed");
+    await declare("jobs", { ...QUORUM, deadLetterExchange: "", deadLetterRoutingKey: "failed" });
+    await fill(rabbit, "jobs", ["dead", "retried"], { userId: "guest", headers: { a: 1 } });
+    rabbit.reject(await get(rabbit, "jobs", {}), false);
+    rabbit.reject(await get(rabbit, "jobs", {}), true);
+    await until(async () => (await countOf(rabbit, "failed")) + (await countOf(rabbit, "jobs")) === 2);
+    await resultOf(start("from"));
+    const { headers, userId } = (await get(here, "jobs")).properties;
+    assert.deepEqual([headers, userId], [{ a: 1 }, "guest"]);
+    fixture.ctl("dlq", "redrive", "jobs", "--all", "--yes");
+    assert.equal(String((await get(here, "jobs")).content), "dead");
+  });
+
+  await t.test(
+    "the way back removes a foreign user-id, and respects both length limits and the size limit",
+    async () => {
+      await here.assertQueue("limited");
+      await rabbit.assertQueue("limited", { arguments: { "x-max-length-bytes": 3 } });
+      await api("PUT", "policies/%2F/short", { pattern: "^limited$", definition: { "max-length": 2 } });
+      const bodies = ["1", "2", "3", "44", "55", "666"];
+      await fill(here, "limited", [...bodies, "7777"], { userId: key.id });
+      const run = start("to", "limited");
+      await until(() => run.stderr.includes("waiting for the queue 'limited'"), WAIT_MS);
+      for (const body of bodies) {
+        const { content, properties } = await get(rabbit, "limited");
+        assert.deepEqual([String(content), properties.userId], [body, undefined]);
+      }
+      assert.equal((await resultOf(run, EXIT.refused)).row.limited.refused, 1);
+      assert.doesNotMatch(await (await api("GET", "exchanges")).text(), /holdfast\.migrate/);
+    },
+  );
+
+  await t.test("a broken connection loses nothing, and large messages arrive intact", async () => {
+    const large = [randomBytes(8 << 20), randomBytes(16 << 20)];
+    await declare("large");
+    await declare("resumed", QUORUM);
+    await fill(rabbit, "large", large);
+    await fill(rabbit, "resumed", numbers(COUNT));
+    const run = start("from", "resumed", "--queue", "large", "--follow");
+    await until(() => countOf(here, "resumed"), WAIT_MS, 1);
+    await until(async () => run.stderr.includes("connecting again") || void (await disconnectTool()), WAIT_MS, 1000);
+    await fill(rabbit, "resumed", ["last"]);
+    await until(async () => (await countOf(rabbit, "resumed")) + (await countOf(rabbit, "large")) === 0, WAIT_MS);
+    run.child.kill("SIGTERM");
+    await run.ended;
+    await resultOf(start("from", "resumed", "--queue", "large", "--follow", "--idle", "2"));
+    assert.deepEqual([...new Set(await drain(here, "resumed"))].sort(), [...numbers(COUNT), "last"].sort());
+    for (const body of large) assert.ok((await get(here, "large")).content.equals(body));
+  });
+
+  await t.test("a stream and a queue whose policy delays it are not consumed", async () => {
+    await rabbit.assertQueue("log", { arguments: { "x-queue-type": "stream" } });
+    await declare("wait");
+    const definition = { "message-ttl": 3600000, "dead-letter-exchange": "amq.direct" };
+    await api("PUT", "policies/%2F/wait", { pattern: "^wait$", definition });
+    for (const queue of ["log", "wait"]) await publish(rabbit, "", queue, "stays");
+    const { row, moved, clients } = await resultOf(start("from"), EXIT.refused);
+    assert.deepEqual([row.log.rule, row.wait.rule, moved], ["stream", "delay", 0]);
+    assert.ok(clients.every((client) => client.startsWith("guest at 127.0.0.1:")));
+  });
+});
