@@ -43,7 +43,7 @@ export class Edits {
     const expect = Object.fromEntries(names.map((name) => [name, this.expected[name] ?? ""]));
     try {
       return await runCommand(command, { ...fields, expect: { ...expect, ...fields.expect } });
-    } catch (error) {
+    } catch (/** @type {any} */ error) {
       const changed = Object.keys(error.current ?? {});
       if (changed.length === 0 || !changed.every((name) => names.includes(name))) throw error;
       const news = changed.map((name) => {

@@ -41,6 +41,8 @@ const COUNTS = ["scanned", "unreadable", "unreadable_bins", "damaged", "lag"];
  * @property {string} [reach] A sentence on how far back the outcomes go.
  */
 
+/** @typedef {{ title: string, kind?: string, cell: (row: any) => any }} Column */
+
 /** @type {(text?: string) => string | undefined} */
 const reachSentence = (text) => text && sentence(withLocalTimes(text));
 
@@ -51,7 +53,7 @@ async function findOutcomes(id, queue) {
     // For a message id in a cluster with one queue, the reply is the history of that message.
     const outcomes = reply.outcomes ?? (reply.outcome ? [reply] : []);
     return { outcomes, has_more: reply.has_more, reach: reachSentence(reply.reach) };
-  } catch (error) {
+  } catch (/** @type {any} */ error) {
     if (![400, 403, 404].includes(error.status)) throw error;
     return { reach: reachSentence(/.*: (the records of .*)\. For a message/.exec(error.message)?.[1]) };
   }
@@ -77,6 +79,7 @@ const lookUp = (id, queue) =>
  * @returns {AsyncGenerator<Result>}
  */
 async function* search(text, queue, wanted) {
+  /** @type {Result & Record<string, any>} */
   const result = { messages: [], outcomes: [], requests: 0, at: now() };
   const known = MESSAGE_ID.test(text) && (await lookUp(text, queue));
   if (known && !isBin(known.queue)) {
@@ -88,7 +91,8 @@ async function* search(text, queue, wanted) {
   let after;
   do {
     const reply = await runCommand("msg/find", { text, queue, after, exact: matches.partial > wanted, count: 100 });
-    result.messages.push(...reply.messages.filter(({ exact }) => ++matches[exact ? "exact" : "partial"] <= wanted));
+    for (const message of reply.messages)
+      if (++matches[message.exact ? "exact" : "partial"] <= wanted) result.messages.push(message);
     result.hasOmitted = Math.max(matches.exact, matches.partial) > wanted;
     result.requests++;
     for (const name of COUNTS) result[name] = (result[name] ?? 0) + reply[name];
@@ -118,6 +122,7 @@ function soleResult({ messages, outcomes }) {
   const [message] = messages;
   if (messages.length === 0) return outcomes.length === 1 ? outcomes[0] : undefined;
   // A dead letter's screen names the queue in which it failed.
+  /** @type {(row: any) => boolean} */
   const isItsDeath = ({ id, queue, outcome }) =>
     id === outcomes[0].id && (id === message.id || queue === message.origin) && ["dead", "moved"].includes(outcome);
   return messages.length === 1 && message.exact && !message.trash && outcomes.every(isItsDeath) ? message : undefined;
@@ -125,21 +130,23 @@ function soleResult({ messages, outcomes }) {
 
 /** @type {(outcomes: any[]) => Element} */
 function outcomeTable(outcomes) {
+  /** @type {(row: any) => any[]} */
   const outcomeOf = ({ id, queue, outcome, reason }) => [
     h("a", { href: route("message", id, queue) }, outcomeLabel(outcome)),
     reason && h("span.soft", ` ${describeReason(reason)}`),
   ];
   return table({
     label: "Outcomes",
-    columns: [
+    columns: /** @type {Column[]} */ ([
       { title: "Time", cell: (row) => exactDate(row.finished_ms) },
       { title: "Queue", cell: (row) => queueLink(row.queue) },
       { title: "Outcome", cell: outcomeOf },
       { title: "Consumer", kind: "cut mid", cell: (row) => row.consumer ?? amount(null) },
       { title: "Attempts", kind: "n mid", cell: (row) => amount(row.attempts) },
-    ],
+    ]),
+    empty: undefined,
     rows: outcomes,
-    key: (row) => String(outcomes.indexOf(row)),
+    key: (/** @type {any} */ row) => String(outcomes.indexOf(row)),
   });
 }
 
@@ -150,7 +157,7 @@ const hasFailed = ({ state, reason }) => state === "dead" || (state === "waiting
  * Lists the exact matches first, and within both kinds the failed messages. A further exact match replaces the
  * table, which would otherwise put it last while the pointer is there.
  *
- * @type {(label: string, messages: any[], places: object[]) => Element}
+ * @type {(label: string, messages: any[], places: Column[]) => Element}
  */
 const messageTable = (label, messages, places) =>
   h(
@@ -158,26 +165,32 @@ const messageTable = (label, messages, places) =>
     { "data-key": messages.filter(({ exact }) => exact).length },
     table({
       label,
-      columns: [
+      columns: /** @type {Column[]} */ ([
         { title: "Match", cell: ({ exact }) => (exact ? h("b.word", "Exact") : h("span.badge", "Partial")) },
         { title: "Publisher's id", kind: "name", cell: ({ job, publisher_id }) => job ?? publisher_id ?? amount(null) },
         ...places,
         { title: "Body", kind: "cut body", cell: (message) => preview({ ...message, job: undefined }) },
-      ],
-      rows: messages.toSorted((a, b) => b.exact - a.exact || hasFailed(b) - hasFailed(a)),
-      key: (message) => `${message.queue} ${message.id}`,
+      ]),
+      empty: undefined,
+      rows: messages.toSorted((a, b) => b.exact - a.exact || Number(hasFailed(b)) - Number(hasFailed(a))),
+      key: (/** @type {any} */ message) => `${message.queue} ${message.id}`,
     }),
   );
 
+/** @type {Record<string, string>} */
+const LABELS = STATE_LABELS;
+
+/** @type {Column[]} */
 const QUEUE_COLUMNS = [
   { title: "Queue", kind: "cut", cell: (message) => queueLink(message.queue) },
   {
     title: "State",
     kind: "cut mid",
-    cell: ({ state, origin }) => (origin && state === "waiting" ? ["From ", queueLink(origin)] : STATE_LABELS[state]),
+    cell: ({ state, origin }) => (origin && state === "waiting" ? ["From ", queueLink(origin)] : LABELS[state]),
   },
 ];
 
+/** @type {Column[]} */
 const TRASH_COLUMNS = [
   { title: "Source", kind: "cut", cell: ({ trash }) => queueLink(trash.source) },
   { title: "Cause", kind: "cut mid", cell: ({ trash }) => causeText(trash) },
@@ -187,7 +200,7 @@ const TRASH_COLUMNS = [
   },
 ];
 
-/** @type {(result: any) => string[]} */
+/** @type {(result: any) => (string | false)[]} */
 const omissions = ({ unreadable, unreadable_bins: bins, damaged, lag }) =>
   [
     unreadable > 0 && `It omits ${count(unreadable, "queue")} whose messages this key may not read. `,
@@ -220,9 +233,11 @@ const isShort = ({ scanned = 0, requests }) => scanned <= MAX_SCANNED_TO_REPEAT 
  */
 export function findScreen(encoded, queue) {
   const text = decoded(encoded).trim();
+  /** @type {Record<string, unknown>} */
   const screen = { title: "Search", load, view };
   let wanted = FIRST_RESULTS;
   let isFirst = true;
+  /** @type {any} */
   let result; // the latest complete result
 
   async function load() {
