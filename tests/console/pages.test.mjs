@@ -298,8 +298,16 @@ it("counts all queues with a problem, and keeps a line for a rarer kind", async 
   }
   ctl("pub", "mine", "x");
   ctl("queue", "pause", "mine");
-  await tab.visit("", /Dead letters 76 queues: .* and 72 more/);
-  await tab.sees(/Paused mine: /);
+  await tab.visit("", "problems need attention");
+  // The earlier tests leave problems of other kinds, which can push these lines behind the button.
+  await until(
+    async () => {
+      if (await tab.button(/^Show \d+ more problem/).isVisible()) await tab.click(/^Show \d+ more problem/);
+      return /Dead letters 76 queues: .* and 72 more.* Paused mine: /.test(await tab.text());
+    },
+    WAIT_MS,
+    150,
+  );
   await tab.examine("many-problems");
   assert.match(printed("problems"), /^warn +mine/m);
 });
