@@ -9,6 +9,7 @@
 #include "queue/backlog/backlog.h"
 #include "queue/topic/subscription.h"
 #include "queue/topic/topic.h"
+#include "queue/trash/bin_notes.h"
 
 /* A queue or topic may use this multiple of the free space, not counting the margin
  * that is reserved for the Raft log. A single queue can therefore fill 16/17 of the
@@ -172,6 +173,20 @@ disk_space_archive_needed_from(const struct queue *topic)
 {
     return topic->tasks != NULL && queue_is_importing(topic) ? topic_seek(topic->topic, 0).position
                                                              : topic_needed_from(topic->topic);
+}
+
+uint64_t
+disk_space_archive_kept_from(const struct broker *b, const struct queue *topic)
+{
+    uint64_t start = TOPIC_NOT_NEEDED;
+    work_charge(b, b->state->trash.bins.count);
+    BIN_FOREACH (bin, b->state)
+        for (uint32_t i = 0; i < bin_notes(bin)->lag_count; i++) {
+            const struct bin_lag *lag = bin_notes(bin)->lags[i];
+            if (lag->topic == topic->number && lag->cursor.sequence < lag->taken_end)
+                start = min_u64(start, lag->cursor.position);
+        }
+    return start;
 }
 
 bool

@@ -157,4 +157,8 @@ bool disk_space_exceeds_share(const struct broker *b, const struct queue *q, uin
  * adds the subscriptions last, so they may need all of it. */
 uint64_t disk_space_archive_needed_from(const struct queue *topic);
 
+/* Returns the archive position from which a topic keeps its messages beyond archive-days, because a
+ * purge or deletion has taken them as a lag. Returns TOPIC_NOT_NEEDED if there are none. */
+uint64_t disk_space_archive_kept_from(const struct broker *b, const struct queue *topic);
+
 #endif

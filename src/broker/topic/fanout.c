@@ -606,7 +606,7 @@ expired_before(const struct broker *b, const struct queue *q)
         return 0;
     from_ms = import_earliest_archived_ms(q, from_ms);
     uint64_t end = min_u64(topic_seek(t, from_ms).position, retained_from(b, t, 0));
-    end = min_u64(end, bins_need_archive_from(b, q));
+    end = min_u64(end, disk_space_archive_kept_from(b, q));
     /* The caller drops each segment that this loop passes, so none is passed twice. */
     for (uint32_t i = t->first; i < t->count && t->segments[i].start.position < end; i++) {
         const struct archive_segment *segment = &t->segments[i];

@@ -57,20 +57,6 @@ trash_drop_lost_segment(struct broker *b, const struct queue *bin, uint64_t segm
     evict_segments(b, bin, &segment, 1, "lost-file");
 }
 
-uint64_t
-bins_need_archive_from(const struct broker *b, const struct queue *topic)
-{
-    uint64_t start = TOPIC_NOT_NEEDED;
-    work_charge(b, b->state->trash.bins.count);
-    BIN_FOREACH (bin, b->state)
-        for (uint32_t i = 0; i < bin_notes(bin)->lag_count; i++) {
-            const struct bin_lag *lag = bin_notes(bin)->lags[i];
-            if (lag->topic == topic->number && lag->cursor.sequence < lag->taken_end)
-                start = min_u64(start, lag->cursor.position);
-        }
-    return start;
-}
-
 /* --- Whole bins --- */
 
 static bool

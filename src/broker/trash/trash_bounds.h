@@ -70,10 +70,6 @@ void trash_prepare(struct broker *b, const struct queue *q, enum trash_cause cau
 /* Returns the effect of an arrival on the trash as it is now. Changes no replicated state. */
 struct trash_forecast trash_forecast(struct broker *b, const struct trash_arrival *arrival);
 
-/* Returns the archive position from which a topic keeps its messages beyond archive-days, because a
- * purge or deletion has taken them as a lag. Returns TOPIC_NOT_NEEDED if there are none. */
-uint64_t bins_need_archive_from(const struct broker *b, const struct queue *topic);
-
 /* Drops a segment of a bin that no node has any more. */
 void trash_drop_lost_segment(struct broker *b, const struct queue *bin, uint64_t segment);
 
