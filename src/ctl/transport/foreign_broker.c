@@ -57,7 +57,7 @@ complete_sqs(const struct options *o, struct foreign_broker *b)
     if (b->user[0] != '\0' || b->password[0] != '\0' || b->vhost[0] != '\0')
         return ctl_fail(o, CTL_USAGE, "the URL of SQS takes no login or path: use %s", b->url);
     if (aws_endpoint_of_host(b->host, &amazon))
-        strcpy(b->region, amazon.region);
+        (void)snprintf(b->region, sizeof b->region, "%s", amazon.region);
     else if (!copy_variable("AWS_REGION", " \t\r\n", b->region))
         return ctl_fail(o, CTL_USAGE, "%s names no region: set AWS_REGION", b->url);
     if (!copy_variable("AWS_ACCESS_KEY_ID", " \t\r\n", b->user) ||
@@ -81,7 +81,7 @@ complete_rabbitmq(const struct options *o, const char *host, struct foreign_brok
                         "may have up to %d bytes",
                         FOREIGN_TEXT_BYTES - 1);
     if (b->vhost[0] == '\0')
-        strcpy(b->vhost, "/");
+        (void)snprintf(b->vhost, sizeof b->vhost, "%s", "/");
     if (o->management == NULL) {
         (void)snprintf(b->management, sizeof b->management,
                        b->has_tls ? "https://%s" : "http://%s:15672", host);
@@ -127,7 +127,7 @@ foreign_broker_parse(const struct options *o, const char *text, struct foreign_b
     ret->port = (uint16_t)(port[0] != '\0' ? strtoul(port, NULL, 10) : usual_port);
     const size_t brackets = host[0] == '[';
     memcpy(ret->host, host + brackets, strlen(host) - 2 * brackets);
-    strcpy(ret->vhost, path + (path[0] == '/'));
+    (void)snprintf(ret->vhost, sizeof ret->vhost, "%s", path + (path[0] == '/'));
     (void)snprintf(ret->url, sizeof ret->url, "%s://%s%s%s", scheme, host, port[0] ? ":" : "",
                    port);
     enum ctl_exit code = ctl_check_file(o, ret->ca);

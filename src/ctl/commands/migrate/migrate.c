@@ -133,10 +133,10 @@ describe_cluster(const struct options *o,
     if (code != CTL_DONE)
         return code;
     ret->port = (uint16_t)strtoul(a.port, NULL, 10);
-    strcpy(ret->host, a.host);
-    strcpy(ret->user, https->key.id);
-    strcpy(ret->password, https->key.secret);
-    strcpy(ret->vhost, other->vhost);
+    (void)snprintf(ret->host, sizeof ret->host, "%s", a.host);
+    (void)snprintf(ret->user, sizeof ret->user, "%s", https->key.id);
+    (void)snprintf(ret->password, sizeof ret->password, "%s", https->key.secret);
+    (void)snprintf(ret->vhost, sizeof ret->vhost, "%s", other->vhost);
     (void)snprintf(ret->management, sizeof ret->management, "https://%s", https->name);
     (void)snprintf(ret->url, sizeof ret->url,
                    strchr(a.host, ':') != NULL ? "%s://[%s]:%s" : "%s://%s:%s",

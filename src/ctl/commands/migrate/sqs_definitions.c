@@ -255,7 +255,8 @@ add_subscription(struct aws_export *r,
 {
     const struct location here = location_of(topic_arn);
     struct location alias = here; /* An imitation can have another name for the client's region. */
-    strncpy(alias.region, r->region, sizeof alias.region - 1);
+    (void)snprintf(alias.region, sizeof alias.region, "%.*s", (int)sizeof alias.region - 1,
+                   r->region);
     const char *arn = json_tree_get(row, "SubscriptionArn")->text;
     const char *protocol = json_tree_get(row, "Protocol")->text;
     const char *endpoint = json_tree_get(row, "Endpoint")->text;
