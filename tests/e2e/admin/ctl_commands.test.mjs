@@ -169,6 +169,7 @@ function calls() {
     ["pub", ["four"]],
     ["sub", ["--count", "1"]],
     ["forward", ["--to", "ftp://127.0.0.1"], EXIT.usage],
+    ...["definitions", "from", "to"].map((verb) => [`migrate ${verb}`, ["ftp://127.0.0.1"], EXIT.usage]),
   ];
 }
 /** These commands are tested in other files. This file checks only that they fail with one JSON document. */
