@@ -20,6 +20,9 @@ static const struct {
     {"", "", "^a\\.(b|c(d|e))$", "s~a.b:consume s~a.cd:consume s~a.ce:consume", "purges"},
     {"", "", "^a.b", "s~a.b*:consume", "unescaped period"},
     {"", "", "^a\\-b_", "s~a-b_*:consume", "'_' in a prefix"},
+    {"", "", ".*", "s~*:consume", "may also reply to temporary queues"},
+    {"^b$", "^b$", "^b$", "s~b" FULL, "may also create temporary queues"},
+    {"", ".*", ".*", "s~*:publish,consume", "cannot consume from amq.rabbitmq.reply-to"},
 };
 
 static const char *const REFUSED[] = {

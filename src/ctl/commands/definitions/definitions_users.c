@@ -165,6 +165,12 @@ report_differences(struct definitions *file, const struct permission *p, bool ma
          "its key may also bind all queues, because it may write to amq.default"},
         {!has(p, WRITE, &ALL) && p->sets[READ].count > 0, true,
          "its key may also unbind the queues that it may read, and bind those that it creates"},
+        {p->sets[WRITE].count + p->sets[READ].count > 0 &&
+             (may_create ? !has_all_rights(p, &ALL) : !writes_all_queues),
+         true,
+         may_create ? "its key may also create temporary queues and reply to them, as direct "
+                      "reply-to does"
+                    : "its key may also reply to temporary queues, as direct reply-to does"},
         {manages, true,
          has_all_rights(p, &ALL)
              ? "its key may also change the vhost, its policies, and the settings and passwords "
@@ -178,6 +184,8 @@ report_differences(struct definitions *file, const struct permission *p, bool ma
          "only if all three patterns match"},
         {purges_less, false,
          "its key purges the queues of others only if all three patterns match"},
+        {!may_create && p->sets[WRITE].count > 0, false,
+         "its key cannot consume from amq.rabbitmq.reply-to while its max-queues is 0"},
         {is_narrowed, false, "an unescaped period matches only a period"},
     };
     for (size_t i = 0; i < sizeof differences / sizeof differences[0]; i++)
