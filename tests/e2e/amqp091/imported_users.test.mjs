@@ -1,9 +1,10 @@
 // Tests how `definitions apply` turns RabbitMQ's users into access keys, and how such keys log in and are revoked.
 import assert from "node:assert/strict";
 import { createHash, randomBytes } from "node:crypto";
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, afterEach, before, test } from "node:test";
+import { until } from "../lib/harness.mjs";
 import { HttpConnection, outcome, sqsRequest } from "../lib/sqs_smq.mjs";
 import { holdfastctl, Topics } from "../lib/subscriptions.mjs";
 import { closeAll, connect, failure, get, openChannel, publish } from "./support.mjs";
@@ -187,6 +188,31 @@ test("a user without an equivalent is skipped with the reason, and does not stop
   for (const [{ name }, reason] of cases)
     assert.match(skipped.find((skip) => skip.kind === "user" && skip.name === `'${name}'`).reason, reason);
   assert.deepEqual(await ids(), before);
+});
+
+test("a hash survives a backup, a snapshot and a restart, and --no-secrets omits it", async () => {
+  const file = exportOf(user("fay@example.com", { digest: "sha512" }), user("gus"));
+  await apply(file);
+  const { secret } = await t.json("key rotate gus --keep 3600 --yes");
+  const [full, bare] = ["full", "bare"].map((name) => join(t.cluster.dir, `${name}.backup`));
+  await t.json(`backup ${full}`);
+  await t.json(`backup ${bare} --no-secrets`);
+  for (const { password_hash: hash } of file.users)
+    assert.deepEqual(
+      [full, bare].map((path) => readFileSync(path).includes(Buffer.from(hash, "base64"))),
+      [true, false],
+    );
+
+  t.restore(full);
+  await t.start();
+  for (const login of [["fay@example.com"], ["gus"], ["gus", secret]]) await until(() => logIn(...login));
+  await closeAll();
+
+  t.restore(bare);
+  await t.start();
+  const rotated = await t.json("key rotate gus --yes");
+  await until(() => logIn("gus", rotated.secret));
+  for (const old of [PASSWORD, ""]) await assert.rejects(logIn("fay@example.com", old), /ACCESS.REFUSED/);
 });
 
 test("an older format version stores neither a hash nor a wider id", async () => {
