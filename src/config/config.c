@@ -225,7 +225,7 @@ config_parse_access_key(const char *text, struct slice *ret_id, struct slice *re
         return false;
     *ret_id = slice_of(text, (size_t)(colon - text));
     *ret_secret = slice_from_text(colon + 1);
-    return key_token_is_valid(*ret_id, LIMIT_ACCESS_ID_BYTES) && key_secret_is_valid(*ret_secret);
+    return key_id_is_valid(*ret_id) && key_secret_is_valid(*ret_secret);
 }
 
 /* Returns the reason why value is not valid for a secret key, or NULL if it is valid. */

@@ -11,28 +11,15 @@
 #define KEY_ID_RULE                                                                                \
     "1 to 64 characters from A-Z, a-z, 0-9, '-' and '_', or after the first also '.' and '@'"
 #define KEY_PAIR_RULE                                                                              \
-    "expected ID:SECRET, where ID has 1 to 64 characters from A-Z, a-z, 0-9, '-' and '_', and "    \
-    "SECRET has " KEY_SECRET_RULE
-
-/* Returns true if the text has 1 to max_bytes characters from A-Z, a-z, 0-9, '-' and '_'. */
-static inline bool
-key_token_is_valid(struct slice text, size_t max_bytes)
-{
-    for (size_t i = 0; i < text.size; i++) {
-        uint8_t c = ascii_to_lower(text.data[i]);
-        if ((c < 'a' || c > 'z') && !ascii_is_digit(c) && c != '-' && c != '_')
-            return false;
-    }
-    return text.size > 0 && text.size <= max_bytes;
-}
+    "expected ID:SECRET, where ID has " KEY_ID_RULE ", and SECRET has " KEY_SECRET_RULE
 
 /* Returns true if the text follows KEY_ID_RULE. A path or URL would lose the ids "." and "..". */
 static inline bool
 key_id_is_valid(struct slice text)
 {
     for (size_t i = 0; i < text.size; i++) {
-        bool is_separator = i > 0 && (text.data[i] == '.' || text.data[i] == '@');
-        if (!is_separator && !key_token_is_valid(slice_of(text.data + i, 1), 1))
+        const uint8_t c = text.data[i];
+        if (!ascii_is_alnum(c) && c != '-' && c != '_' && (i == 0 || (c != '.' && c != '@')))
             return false;
     }
     return text.size > 0 && text.size <= LIMIT_ACCESS_ID_BYTES;

@@ -174,9 +174,9 @@ is_secret(const char *text)
 static bool
 is_admin_key(const char *text)
 {
-    const char *colon = text + strspn(text, ALPHANUMERIC "-_");
-    return colon > text && *colon == ':' && strlen(colon + 1) >= SECRET_BYTES_MIN &&
-           key_secret_is_valid(slice_from_text(colon + 1));
+    const char *colon = strchr(text, ':');
+    return colon != NULL && key_id_is_valid(slice_of(text, (size_t)(colon - text))) &&
+           strlen(colon + 1) >= SECRET_BYTES_MIN && key_secret_is_valid(slice_from_text(colon + 1));
 }
 
 static const char *

@@ -289,12 +289,12 @@ test("every --key works at once, and a kept directory gains new keys but changes
   for (const keys of [
     ["test:test", "x:hidden"],
     ["test:test", "xy:hidden", "x:hidden"],
-    ["first:hidden", "test:test"],
+    ["ann.lee@example.com:hidden", "test:test"],
   ]) {
     const node = await startDev(...options(...keys));
     for (const [id, secret] of keys.map((key) => key.split(":")))
       assert.equal(
-        outcome(await ask(node, "sqs", sqsRequest({ id, secret }, "CreateQueue", { QueueName: id }))),
+        outcome(await ask(node, "sqs", sqsRequest({ id, secret }, "CreateQueue", { QueueName: id.split(".")[0] }))),
         "200",
       );
     assert.equal(node.env.HOLDFAST_ACCESS_KEY, keys[0]);
@@ -305,7 +305,7 @@ test("every --key works at once, and a kept directory gains new keys but changes
   assert.equal(changed.status, 1);
   assert.match(changed.stderr, /has no access key 'x' with this secret/);
   const { keys } = JSON.parse(run(server, [...DEV, ...options(), "--", tool, "key", "list", "--json"]).stdout);
-  assert.deepEqual(keys.map((key) => key.id).sort(), ["first", "test", "x", "xy"]);
+  assert.deepEqual(keys.map((key) => key.id).sort(), ["ann.lee@example.com", "test", "x", "xy"]);
 });
 
 const UPGRADE = {
