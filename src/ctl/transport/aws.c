@@ -20,6 +20,7 @@
 
 #define ACTIVE_MAX          48
 #define RESPONSE_MAX_BYTES  (96u << 20) /* Ten messages of 1 MiB, if each byte is escaped. */
+#define READ_AHEAD_BYTES    (2u << 20)  /* A longer text is read only while its call is awaited. */
 #define RESPONSE_VALUES_MAX (1u << 20)
 #define CONNECT_SECS        10L
 #define SILENCE_SECS        30L
@@ -53,6 +54,7 @@ struct aws {
     CURLM *multi;
     struct list waiting;
     unsigned active_count;
+    const struct aws_transfer *awaited; /* NULL outside aws_call_wait(). */
 };
 
 struct aws *
@@ -141,6 +143,8 @@ body_cb(char *data, size_t size, size_t count, void *ctx)
     struct aws_transfer *t = ctx;
     if (t->response.size + size * count > RESPONSE_MAX_BYTES)
         return 0;
+    if (t->call.wants_text && t->response.size >= READ_AHEAD_BYTES && t != t->aws->awaited)
+        return CURL_WRITEFUNC_PAUSE;
     bytes_put(&t->response, data, size * count);
     return size * count;
 }
@@ -360,9 +364,13 @@ bool
 aws_call_wait(struct aws_call *call)
 {
     struct aws *aws = call->transfer->aws;
+    aws->awaited = call->transfer;
+    if (call->transfer->curl != NULL && call->transfer->response.size >= READ_AHEAD_BYTES)
+        (void)curl_easy_pause(call->transfer->curl, CURLPAUSE_CONT);
     while (!call->is_done)
         if (!advance(aws))
             (void)curl_multi_poll(aws->multi, NULL, 0, BACKOFF_MIN_MS, NULL);
+    aws->awaited = NULL;
     return call->exit == CTL_DONE;
 }
 

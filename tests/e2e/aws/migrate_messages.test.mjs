@@ -158,3 +158,12 @@ test("a message that SQS cannot carry stays in Holdfast", async () => {
   assert.deepEqual(bodies(await f.old.drain("odd")), range(3));
   assert.deepEqual(await f.fresh.counts("odd"), [1, 0, 0]);
 });
+
+test("concurrent responses of several MiB arrive whole", async () => {
+  const MessageBody = '"'.repeat(150_000);
+  await f.old.send(await create("growing"), numbered(10));
+  for (let n = 0; n < 20; n++) await f.old.sqs("SendMessage", "growing", { MessageBody });
+  await migrate(0, "from", "growing");
+  const large = (await f.fresh.drain("growing")).filter(({ Body }) => Body === MessageBody);
+  assert.equal(large.length, 20);
+});

@@ -17,7 +17,7 @@
 
 #define VISIBILITY_SECS 60
 #define RENEWAL_MS      15000
-#define RECEIVES_MAX    20 /* The concurrent receives. Each can return 10 MiB. */
+#define RECEIVES_MAX    16 /* The concurrent receives. Each can add 10 MiB to the batch. */
 #define COUNTS_AT_ONCE  200
 
 /* The source owns it, because close_cb needs it after the loop has freed its queues. */
