@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "base/text/printable.h"
+#include "base/topic_name.h"
 #include "encoding/amqp091_block.h"
 
 #include <assert.h>
@@ -96,6 +97,18 @@ migrate_batch_encoded(const struct migrate_batch *batch, size_t i)
     return slice_of(batch->data.data + batch->items[i].offset, end - batch->items[i].offset);
 }
 
+/* Refuses the unsent items that follow item i in its FIFO group, so that none passes it. */
+static void
+refuse_rest_of_group(struct migrate_batch *batch, size_t i, struct slice group)
+{
+    for (size_t later = i + 1; later < batch->count; later++) {
+        struct migrate_item *item = &batch->items[later];
+        if (item->outcome == ITEM_UNSENT && item->queue == batch->items[i].queue &&
+            slice_equal(migrate_batch_message(batch, later).group, group))
+            item->outcome = ITEM_REFUSED;
+    }
+}
+
 void
 migrate_batch_refuse(const struct options *o,
                      struct migrate_batch *batch,
@@ -114,10 +127,14 @@ migrate_batch_refuse(const struct options *o,
     bytes_put_text(&name, "' stays in the source's queue '");
     printable_put_inline(&name, slice_from_text(batch->items[i].queue->name));
     batch->items[i].outcome = ITEM_REFUSED;
+    const bool is_ordered =
+        m.kind == MOVED_SQS && name_is_fifo(slice_from_text(batch->items[i].queue->name));
+    if (is_ordered)
+        refuse_rest_of_group(batch, i, m.group);
     o->state->is_silenced = false;
-    ctl_note(o, "the message of %llu bytes with the %.*s': %s",
+    ctl_note(o, "the message of %llu bytes with the %.*s'%s: %s",
              (unsigned long long)batch->items[i].body_bytes, (int)name.size,
-             (const char *)name.data, reason);
+             (const char *)name.data, is_ordered ? ", with the rest of its group" : "", reason);
     o->state->is_silenced = was_silenced;
     bytes_fini(&name);
 }

@@ -145,7 +145,8 @@ struct migrate_item *migrate_batch_add(struct migrate_batch *batch,
 struct moved_message migrate_batch_message(const struct migrate_batch *batch, size_t i);
 /* Returns the same message in its encoding. */
 struct slice migrate_batch_encoded(const struct migrate_batch *batch, size_t i);
-/* Sets ITEM_REFUSED, and prints a note that names the message and the reason. */
+/* Sets ITEM_REFUSED, also for the later items of a FIFO group, and prints a note that names the
+ * message and the reason. */
 void migrate_batch_refuse(const struct options *o,
                           struct migrate_batch *batch,
                           size_t i,
