@@ -217,9 +217,10 @@ list_cb(struct migrate_source *source, struct migrate_queues *queues)
         struct migrate_queue *q = migrate_queues_get(queues, sqs_name_of(urls.items[i]));
         if (q->source_data != NULL)
             continue;
-        struct sqs_queue *queue = mem_calloc(1, sizeof *queue + strlen(urls.items[i]) + 1);
+        const size_t url_bytes = strlen(urls.items[i]) + 1;
+        struct sqs_queue *queue = mem_calloc(1, sizeof *queue + url_bytes);
         queue->receives = 1;
-        strcpy(queue->url, urls.items[i]);
+        memcpy(queue->url, urls.items[i], url_bytes);
         queue->next = s->queues;
         s->queues = queue;
         q->source_data = mem_copy(&queue, sizeof(struct sqs_queue *));
