@@ -54,7 +54,7 @@ test("a script publishes with the routing, properties and permissions of AMQP", 
 
   const headers = { n: 1, list: ["a", true] };
   const properties = { content_type: "a/b", delivery_mode: "2", timestamp: 1800000000, headers, unknown: 1 };
-  assert.deepEqual(await routed("events", { payload: "/wA=", payload_encoding: "base64", properties }), {
+  assert.deepEqual(await routed("events", { payload: "/w\r\nA=\n", payload_encoding: "base64", properties }), {
     routed: true,
   });
   const got = await get(ch, "jobs");

@@ -90,6 +90,19 @@ read_properties(struct view *v, struct publication *p)
     }
 }
 
+/* Ignores white space as RabbitMQ does, because base64(1) and Ruby's encode64 break long lines. */
+static enum status
+decode_payload(struct slice text, struct bytes *out)
+{
+    struct bytes joined = {0};
+    for (size_t i = 0; i < text.size; i++)
+        if (memchr(" \t\r\n", text.data[i], 4) == NULL)
+            bytes_put_u8(&joined, text.data[i]);
+    const enum status st = base64_decode(slice_of(joined.data, joined.size), out);
+    bytes_fini(&joined);
+    return st;
+}
+
 static void
 read_payload(struct view *v, struct publication *p)
 {
@@ -99,7 +112,7 @@ read_payload(struct view *v, struct publication *p)
         return;
     if (strcmp(encoding, "base64") != 0)
         view_fail(v, EXIT_USAGE, "'payload_encoding' must be string or base64");
-    else if (base64_decode(p->body, &p->decoded) != ST_OK)
+    else if (decode_payload(p->body, &p->decoded) != ST_OK)
         view_fail(v, EXIT_USAGE, "'payload' is not valid base64");
     p->body = slice_of(p->decoded.data, p->decoded.size);
 }
