@@ -86,7 +86,7 @@ adopt(struct library *l, const struct login_target *t, struct wsclient *ws)
 static enum ctl_exit
 dial_and_adopt(struct library *l, const char *role)
 {
-    struct login_target t = {.role = role, .reports_not_found = l->is_service};
+    struct login_target t = {.role = role, .is_service = l->is_service};
     struct wsclient *ws = NULL;
     enum ctl_exit code = login_dial(l->o, &t, &ws);
     if (code == CTL_DONE)

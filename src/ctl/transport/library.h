@@ -22,8 +22,8 @@ struct library {
 /* Connects and creates a client for role, which is "publisher" or "subscriber". On
  * failure, prints an error and returns the exit code. */
 enum ctl_exit library_open(struct library *l, const struct options *o, const char *role) MUST_USE;
-/* Works like library_open() for a consumer that runs unattended. Like an application, it reconnects
- * without limit, and gives its handlers the library's grace period. */
+/* Works like library_open() for a consumer that runs unattended. Like an application, it waits for
+ * the cluster without limit, also at the start, and gives its handlers the library's grace period. */
 enum ctl_exit library_open_service(struct library *l, const struct options *o) MUST_USE;
 /* Returns the queue's ack-timeout-secs at the consumer's last login, or 0 if it has no limit. */
 uint64_t library_ack_timeout_secs(struct holdfast_consumer *consumer);

@@ -1,5 +1,6 @@
 // Tests that `holdfastctl forward` delivers every job while its endpoint, the leader and the forwarder itself fail.
 import assert from "node:assert/strict";
+import { join } from "node:path";
 import { test } from "node:test";
 import { EXIT, ctl } from "../lib/ctl.mjs";
 import { Endpoint, forward, remote } from "../lib/forward.mjs";
@@ -44,4 +45,25 @@ test("no job is lost or dead-lettered", async (t) => {
   assert.deepEqual(new Set(endpoint.requests.map(({ text }) => text)), new Set(published));
   assert.equal(new Set(endpoint.requests.map(({ headers }) => headers["webhook-id"])).size, published.length);
   assert.equal(await forwarder.kill("SIGTERM"), EXIT.done);
+});
+
+test("a forwarder that starts before its cluster waits for it, unless the certificate is not trusted", async (t) => {
+  const cluster = await Cluster.up({ nodes: 1 });
+  t.after(() => cluster.down());
+  cluster.ctl(1, "queue", "create", "jobs");
+  assert.equal(ctl(["pub", "jobs", "job", ...remote(cluster)]).status, EXIT.done);
+  const endpoint = await Endpoint.start(t, () => 200);
+  const args = ["jobs", "--to", endpoint.url, ...remote(cluster)];
+  const untrusting = args.with(args.indexOf("--ca") + 1, join(cluster.dir, "cluster-ca.pem"));
+  assert.equal(ctl(["forward", ...untrusting]).status, EXIT.unreachable);
+
+  await cluster.command("kill", "1");
+  const [early, stopped] = [forward(t, args), forward(t, args)];
+  for (const forwarder of [early, stopped]) await forwarder.logged(/\n/);
+  assert.match(early.log, /waiting for the cluster: .*Connection refused/);
+  assert.equal(await stopped.kill("SIGTERM"), EXIT.done);
+  await cluster.command("start", "1");
+  await endpoint.received(1);
+  assert.equal(await early.kill("SIGTERM"), EXIT.done);
+  assert.match(early.log, /^.*waiting for the cluster.*\n.*: connected\n/);
 });

@@ -203,13 +203,15 @@ consume(struct forwarder *f, const struct options *o)
         .handler = message_cb, .context = f, .concurrency = (uint32_t)o->concurrency};
     struct holdfast_consumer *consumer = NULL;
     struct holdfast_error error;
+    interrupt_catch(); /* The first process of a container ignores a signal without a handler. */
     enum ctl_exit code = library_open_service(&f->library, o);
     if (code != CTL_DONE)
-        return code;
+        return interrupt_is_pending() ? CTL_DONE : code;
     interrupt_set_client(f->library.client);
-    interrupt_catch();
     int failure = holdfast_consumer_start(f->library.client, o->queue, &options, &consumer, &error);
     if (failure == 0) {
+        if (interrupt_is_pending()) /* The signal may have arrived before the client was set. */
+            holdfast_stop(f->library.client);
         apply_ack_timeout(f, library_ack_timeout_secs(consumer));
         failure = holdfast_consumer_wait(consumer, &error);
     }
