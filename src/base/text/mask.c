@@ -2,6 +2,7 @@
 #include "base/text/mask.h"
 
 #include "base/minmax.h"
+#include "base/text/split.h"
 #include "base/text/text.h"
 #include "base/uuid.h"
 
@@ -95,11 +96,27 @@ put_mask(uint8_t *buffer, size_t size)
     return size + 1;
 }
 
+/* Returns the size of the "HTTP 500" with which text begins, or 0. */
+static size_t
+http_status_size(struct slice text)
+{
+    uint64_t status;
+    const struct slice start = split_next(&text, ':');
+    struct slice rest = start;
+    const bool is_status =
+        slice_skip_prefix(&rest, "HTTP ") && rest.size == 3 && decimal_parse(rest, 999, &status);
+    return is_status ? start.size : 0;
+}
+
 struct slice
 mask_text(struct slice text, uint8_t buffer[LIMIT_REASON_BYTES])
 {
-    size_t size = 0;
+    size_t size = http_status_size(text);
     assert(text.size <= LIMIT_REASON_BYTES);
+    if (size > 0) {
+        memcpy(buffer, text.data, size);
+        text = slice_after(text, size);
+    }
     while (text.size > 0) {
         size_t word_size = span(text, "");
         size_t used = masked_size(text, word_size);

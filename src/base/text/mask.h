@@ -9,6 +9,8 @@
  * - A word of at least eight hexadecimal digits.
  * - Several such parts with one punctuation mark between them, as in an IP address or a date.
  *
+ * A leading status such as "HTTP 500" is kept if a colon or nothing follows, because it names the cause.
+ *
  * A masked text is never longer than the original, and masking it again changes nothing. */
 #ifndef HF_BASE_MASK_H
 #define HF_BASE_MASK_H

@@ -46,6 +46,7 @@ describe("forward", { concurrency: true }, () => {
       assert.equal(requests[0].headers["webhook-id"], requests.at(-1).headers["webhook-id"]);
     }
     assert.match(deadLetters("statuses"), /"HTTP 422"/);
+    assert.match(JSON.stringify(admin("dlq", "groups", "--queue", "statuses")), /"HTTP 500"/);
   });
 
   it("keeps the URL and control characters out of a reason, and ends an endless response", async (t) => {

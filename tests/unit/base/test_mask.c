@@ -19,6 +19,11 @@ static const struct {
     {"cannot mail first.last+tag@example.org.", "cannot mail #."},
     {"Utf8Error: @ a@ 1, 2", "Utf8Error: @ a@ #, #"},
     {"Größe 17 für ord-9", "Größe # für ord-#"},
+    {"HTTP 401", "HTTP 401"},
+    {"HTTP 422: order 4711 is closed", "HTTP 422: order # is closed"},
+    {"HTTP 4711", "HTTP #"},
+    {"HTTP 127.0.0.1", "HTTP #"},
+    {"HTTP 4", "HTTP #"},
 };
 
 START_TEST(ids_and_numbers_are_masked)
