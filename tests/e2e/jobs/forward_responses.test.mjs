@@ -7,6 +7,7 @@ import { Endpoint, forward, remote } from "../lib/forward.mjs";
 import { until } from "../lib/harness.mjs";
 
 const POLL_MS = 500;
+const FINISH_MS = 120000; // A job can wait for several pauses of up to 10 seconds.
 const admin = (...args) => cluster.ctl(1, ...args);
 const show = (queue) => admin("queue", "show", queue);
 const attempts = (requests) => requests.map(({ headers }) => Number(headers["holdfast-attempt"]));
@@ -25,7 +26,7 @@ function fill(queue, jobs, ...settings) {
 /** Waits until the queue has only dead letters, and returns their number. */
 async function finished(queue) {
   const isFinished = (q) => q.messages === q.dead_letter && q;
-  return (await until(() => isFinished(show(queue)), undefined, POLL_MS)).dead_letter;
+  return (await until(() => isFinished(show(queue)), FINISH_MS, POLL_MS)).dead_letter;
 }
 
 /** Asserts that at least `secs` have passed between two requests. */
