@@ -420,6 +420,23 @@ test("--prune deletes no message, even one that arrives after the check", async 
   ctl("topic delete full --yes");
 });
 
+test("--prune keeps a topic or exchange that gets a subscriber after the check", async () => {
+  const original = await exported();
+  const kept = { ...original, queues: { ...original.queues, late: {} } };
+  await apply(kept);
+  for (const [create, subscribe] of [
+    ["topic create wanted", (queue) => `subscription bind ${queue} --topic wanted`],
+    ["exchange create wanted", (queue) => `binding create wanted ${queue}`],
+  ]) {
+    for (const line of [create, "queue create early", subscribe("early")]) ctl(line);
+    const steps = [() => ctl(subscribe("late"))];
+    const { err } = await applyWithHook(kept, () => steps.shift()?.(), "--prune");
+    assert.match(err, /topics.wanted: .*a subscriber or another queue still uses it/);
+    await apply(kept, "--prune");
+  }
+  await apply(original, "--prune");
+});
+
 test("between two batches, each queue has its old or new definition, and receivers precede senders", async () => {
   const original = await exported();
   const to = (name) => ({ settings: { "dead-letter-queue": name, "dlq-retention-secs": 2 } });

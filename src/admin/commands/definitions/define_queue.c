@@ -714,11 +714,23 @@ has_foreign_sender(const struct item *item, const struct queue *q)
     return false;
 }
 
+static bool
+has_unseen_subscriber(const struct item *item, const struct queue *topic)
+{
+    uint32_t seen = 0;
+    for (uint32_t i = 0; i < item->subscribers->count; i++)
+        seen +=
+            subscription_find(topic, slice_from_text(item->subscribers->children[i].text)) != NULL;
+    return seen < topic->topic->subscription_count;
+}
+
 /* Returns true if something depends on q that the caller's --prune does not delete. */
 static bool
 has_dependants(const struct item *item, const struct queue *q)
 {
     const struct queue *dlq = dead_letters_queue(item->state, q);
+    if (q->topic != NULL && !item->is_dry_run && has_unseen_subscriber(item, q))
+        return true;
     for (const struct subscription *sub = NULL;
          q->topic != NULL && (sub = topic_subscription_next(q->topic, sub)) != NULL;) {
         if (name_is_reserved(sub->fields.queue) ||

@@ -43,6 +43,7 @@ struct item {
     bool is_early;   /* See "early" in sections.c. */
     bool is_created; /* See "created" in sections.c. */
     const struct json_node *exported;    /* The definition of a binding that is to be deleted. */
+    const struct json_node *subscribers; /* See "subscribers" in sections.c. */
     const struct key_change *key_change; /* For a key, the result of key_change_prepare(). */
     uint32_t *tally;                     /* Has TALLY_COUNT elements. */
 

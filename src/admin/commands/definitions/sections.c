@@ -13,6 +13,9 @@
  * of subscriptions that its queue has after adding only this one. A key with "startup" is not stored
  * if that may undo a revocation, and its result then has "warning".
  *
+ * The deletion of a topic has "subscribers", the stored names of the receivers that the caller has seen.
+ * A real run fails if the topic has another one.
+ *
  * In a dry run, a policy has "refusal" if the real run will fail with that text, "unless" the file
  * creates the queue or topic of that name.
  *
@@ -145,6 +148,7 @@ run_item(const struct command *batch,
         .is_early = json_tree_has(request, "early"),
         .is_created = json_tree_has(request, "created"),
         .exported = json_tree_get(request, "exported"),
+        .subscribers = json_tree_get(request, "subscribers"),
         .key_change = batch->context,
         .tally = tally,
         .w = w,

@@ -638,6 +638,8 @@ store(struct run *r, enum stage stage)
 static void
 prune(struct run *r)
 {
+    if (r->o->is_prune)
+        definitions_note_subscribers(&r->live);
     for (int pass = 0; pass < 2; pass++) {
         for (struct definition *d = r->live.items; d < r->live.items + r->live.count; d++)
             d->is_selected = d->is_pruned && d->section->is_deleted_first == (pass == 0);

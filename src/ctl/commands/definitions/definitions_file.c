@@ -221,6 +221,29 @@ definitions_mention(const struct definitions *file, const char *stored)
     return definitions_find_queue(file, stored) != NULL;
 }
 
+/* The bindings between the same two ends are neighbours, because their ids begin with these ends. */
+void
+definitions_note_subscribers(struct definitions *live)
+{
+    struct references last = {};
+    for (const struct definition *d = live->items; d < live->items + live->count; d++) {
+        const bool is_binding = d->section->references_cb == binding_references_cb;
+        if (!is_binding && d->section->references_cb != subscription_references_cb)
+            continue;
+        struct definition full = *d;
+        full.node = is_binding ? json_tree_get(d->node, "definition") : d->node;
+        const struct references r = definition_references(&full);
+        const char *from = r.names[0], *to = r.names[r.count > 1];
+        if (strcmp(from, last.names[0]) == 0 && strcmp(to, last.names[last.count > 1]) == 0)
+            continue;
+        last = r;
+        struct definition *topic = definitions_find_item(live, "topics", name_plain_text(from));
+        const struct definition *queue = definitions_find_item(live, "queues", to);
+        if (topic != NULL && !(is_binding && queue != NULL && queue->is_pruned))
+            bytes_put(&topic->subscribers, to, strlen(to) + 1);
+    }
+}
+
 enum stage
 definition_stage(const struct definitions *file, const struct definition *d, bool is_new)
 {
@@ -330,6 +353,7 @@ definitions_fini(struct definitions *file)
         mem_free_secret(file->items[i].secret);
         mem_free(file->items[i].id);
         bytes_fini(&file->items[i].partial);
+        bytes_fini(&file->items[i].subscribers);
     }
     bytes_fini(&file->skipped);
     mem_free(file->items);
@@ -392,6 +416,12 @@ definition_put_item(const struct definitions *file,
             json_put_bool(w, d->flag, true);
     } else if (d->section->is_list) {
         json_put_tree(w, "exported", json_tree_get(d->node, "definition"));
+    } else if (d->subscribers.size > 0) {
+        const char *names = (const char *)d->subscribers.data;
+        json_array_begin(w, "subscribers");
+        for (size_t at = 0; at < d->subscribers.size; at += strlen(names + at) + 1)
+            json_put_string(w, NULL, names + at);
+        json_array_end(w);
     }
     json_object_end(w);
 }

@@ -65,7 +65,8 @@ struct definition {
     char *id;          /* The leader's name for an object of a list. Owned, or NULL. */
     const char *flag;  /* "early" or "created" if the object is sent with that member, or NULL. */
     struct bytes partial; /* The result of a pass that has stored a part of a policy, as JSON. */
-    enum stage stage;     /* Valid if is_changed is set. */
+    struct bytes subscribers; /* The C strings of definitions_note_subscribers(). */
+    enum stage stage;         /* Valid if is_changed is set. */
     bool is_selected;
     bool is_pruned; /* True if --prune deletes the object. */
     bool is_changed;
@@ -108,6 +109,10 @@ const struct json_node *definitions_find_queue(const struct definitions *file, c
 
 /* Returns true if the file defines the queue or topic with this stored name, or refers to it. */
 bool definitions_mention(const struct definitions *file, const char *stored);
+
+/* Stores in each topic of the cluster's outline the receivers that it can still have when --prune has
+ * deleted the queues. */
+void definitions_note_subscribers(struct definitions *live);
 
 /* Returns the item with this name in a section without parents, or NULL. */
 struct definition *
