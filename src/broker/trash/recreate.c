@@ -37,6 +37,7 @@ static const char IS_CHANGED[] = "somebody has changed it since";
 static const char END_IS_GONE[] = "its other end no longer exists";
 static const char END_IS_IN_TRASH[] =
     "its other end is in the trash: restore that, and then repeat this command";
+static const char IS_UNSUBSCRIBED[] = "it was deleted after its queue: subscribe again";
 static const char NAME_EXISTS[] = "the name exists again, and gets only the messages";
 
 /* A name with a terminating zero. */
@@ -85,7 +86,10 @@ void
 recreate_skip(const struct queue *bin, struct recreation *r)
 {
     DEFINITION_FOREACH(each, bin)
-    leave_out_part(r, &each.part, NAME_EXISTS);
+    {
+        if (!bin_part_is_survivor(bin, &each.part))
+            leave_out_part(r, &each.part, NAME_EXISTS);
+    }
 }
 
 /* --- Permissions --- */
@@ -401,6 +405,15 @@ restore_binding(struct broker *b, const struct recreation *r, const struct defin
 }
 
 static const char *
+check_survivor(const struct broker *b, const struct definition_part *part)
+{
+    const struct queue *topic = state_queue_by_name(b->state, part->name);
+    if (topic == NULL)
+        return missing_end(b, part->name);
+    return subscription_find(topic, part->binding.queue) == NULL ? IS_UNSUBSCRIBED : NULL;
+}
+
+static const char *
 restore_schedule(struct broker *b, const struct definition_part *part)
 {
     struct schedule_fields f = part->schedule;
@@ -429,7 +442,7 @@ static bool
 may_succeed_later(const struct state *s, const struct definition_part *part, const char *reason)
 {
     if (reason == KEY_IS_GONE || reason == KEY_IS_UNBOUND || reason == IS_CHANGED ||
-        reason == END_IS_GONE)
+        reason == END_IS_GONE || reason == IS_UNSUBSCRIBED)
         return false;
     const struct queue *from = part->kind == PART_LINK ? state_queue_by_name(s, part->name) : NULL;
     return from == NULL || from->settings[SETTING_DEAD_LETTER_QUEUE] == part->number;
@@ -456,9 +469,10 @@ recreate_step(struct broker *b, const struct queue *bin, struct recreation *r)
             to_skip--;
             continue;
         }
-        const char *reason = part->kind == PART_LINK      ? restore_link(b, r, part)
-                             : part->kind == PART_BINDING ? restore_binding(b, r, part)
-                                                          : restore_schedule(b, part);
+        const char *reason = part->kind == PART_LINK           ? restore_link(b, r, part)
+                             : bin_part_is_survivor(bin, part) ? check_survivor(b, part)
+                             : part->kind == PART_BINDING      ? restore_binding(b, r, part)
+                                                               : restore_schedule(b, part);
         if (reason != NULL)
             leave_out_part(r, part, reason);
         if (reason != NULL && may_succeed_later(b->state, part, reason))

@@ -119,13 +119,12 @@ add_binding(struct copy *copy, const struct subscription *sub)
     add_part(copy, &part, sub->fields.creator);
 }
 
-/* A subscription that outlives its queue is not deleted with it. */
 static void
 add_bindings(struct copy *copy, const struct queue *q)
 {
     const struct subscription *sub = subscription_first_of(copy->s, slice_from_text(q->name));
     for (; sub != NULL; sub = subscription_next_of(sub)) /* bound: LIMIT_QUEUE_SUBSCRIPTIONS */
-        if (!sub->fields.options.outlives_queue && sub->topic != q)
+        if (sub->topic != q)
             add_binding(copy, sub);
     while (q->topic != NULL && (sub = topic_subscription_next(q->topic, sub)) != NULL)
         if (sub->queue == NULL || !queue_is_disposable(sub->queue))
@@ -229,6 +228,13 @@ trash_find_definition(const struct state *s, struct slice name)
 }
 
 bool
+bin_part_is_survivor(const struct queue *bin, const struct definition_part *part)
+{
+    return part->kind == PART_BINDING && part->binding.options.outlives_queue &&
+           !slice_equal_text(part->name, bin->bin->source_name);
+}
+
+bool
 bin_find_binding(const struct queue *bin,
                  struct slice topic,
                  struct subscription_options *ret_options)
@@ -236,7 +242,8 @@ bin_find_binding(const struct queue *bin,
     DEFINITION_FOREACH(each, bin)
     {
         if (each.part.kind == PART_BINDING && slice_equal(each.part.name, topic) &&
-            slice_equal_text(each.part.binding.queue, bin->bin->source_name)) {
+            slice_equal_text(each.part.binding.queue, bin->bin->source_name) &&
+            !bin_part_is_survivor(bin, &each.part)) {
             *ret_options = each.part.binding.options;
             return true;
         }

@@ -133,6 +133,10 @@ struct definition_reader definition_open(const struct queue *bin);
 /* Decodes the next part into r->part. Returns false at the end, or after it has set r->reader.bad. */
 bool definition_next(struct definition_reader *r);
 
+/* Returns true for a subscription that has outlived the bin's queue. A restore never creates it, and
+ * only reports if it is missing. */
+bool bin_part_is_survivor(const struct queue *bin, const struct definition_part *part);
+
 /* Finds the subscription of the bin's source to the topic with this stored name. Returns false if there
  * is none. The options borrow from the definition. */
 bool bin_find_binding(const struct queue *bin,

@@ -212,6 +212,22 @@ test("topics and queues that --prune has deleted together return with all that j
   assert.equal(await exported(), old);
 });
 
+test("a restore lists an SNS subscription that was deleted after its queue", async () => {
+  const file = `${t.cluster.dir}/before.json`;
+  await t.json("topic create alerts");
+  const without = await exported();
+  const { queues, subscriptions, ...rest } = JSON.parse(without);
+  const alerts = { paged: { "outlives-queue": true, form: "sns" } };
+  const wanted = { ...rest, queues: { ...queues, paged: {} }, subscriptions: { ...subscriptions, alerts } };
+  writeFileSync(file, JSON.stringify(wanted));
+  await t.json("definitions apply", file);
+  await roundTrip("queue", "paged");
+  writeFileSync(file, without);
+  await t.json("definitions apply --prune", file);
+  assert.match(leftOut(await restore("paged")).join(), /^subscription \S*alerts -> paged: it was deleted after/);
+  assert.equal(JSON.parse(await exported()).subscriptions.alerts, undefined);
+});
+
 test("a restore leaves out the passwords, routes and schedules of a deleted or unbound key", async () => {
   const gone = await t.withKey("gone", "*:publish,consume,manage team-*:admin,publish,consume,manage");
   const narrowed = await t.withKey("narrowed", "*:publish,consume");
