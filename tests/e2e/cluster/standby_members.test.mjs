@@ -97,6 +97,15 @@ test("an interrupted addition of a voter resumes after a restart", SLOW, async (
   await s.invite(6, 1);
   await s.json(1, `cluster add 6 ${s.address(6)} --timeout 120`);
   assert.equal((await s.roles(1))[6], "voter");
+});
+
+test("after an interrupted removal, only the advised command returns the vote", SLOW, async () => {
+  await until(async () => (await s.json(1, "cluster remove 6 --yes --no-wait")).state === "proposed");
+  const { code, err } = await s.ctl(1, `cluster add 6 ${s.address(6)}`);
+  assert.notEqual(code, 0);
+  assert.match(err, /already a standby at that address\. To give it a vote, run 'holdfastctl cluster add 6'/);
+  await s.json(1, "cluster add 6");
+  assert.equal((await s.roles(1))[6], "voter");
   await s.json(1, "cluster remove 6 --yes");
   await s.cluster.command("stop", "6");
 });
