@@ -88,11 +88,11 @@ record_loss(const struct recovery *r)
     struct bytes reason = {};
     bytes_printf(&reason,
                  "'cluster recover' made this node the only member, with the log entries up to "
-                 "%" PRIu64 " and the changes up to ",
+                 "%" PRIu64 " and all changes up to ",
                  r->last_index);
     calendar_put(&reason, r->plan.point.complete_ms);
     bytes_put_text(&reason,
-                   ". Later changes are only in the old data directories of the other nodes, "
+                   ". Later changes may be only in the old data directories of the other nodes, "
                    "from which 'holdfastctl data backup' and 'holdfastctl queue restore --since' "
                    "rescue the messages (docs/operations/standby.md)");
     bytes_put_u8(&reason, 0);
