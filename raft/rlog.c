@@ -427,6 +427,7 @@ rlog_get_status(const struct rlog *r, struct rlog_status *ret_status)
     s->first_index = r->log.first;
     s->last_index = r->log.last;
     s->stored_index = r->stored;
+    s->synced_index = r->synced;
     s->commit_index = r->commit;
     s->applied_index = r->applied;
     s->snapshot_index = r->snapshot.index;

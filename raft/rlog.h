@@ -410,6 +410,7 @@ struct rlog_status {
     uint64_t first_index;
     uint64_t last_index;
     uint64_t stored_index;
+    uint64_t synced_index;
     uint64_t commit_index;
     uint64_t applied_index;
     uint64_t snapshot_index;

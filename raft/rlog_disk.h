@@ -64,8 +64,8 @@ struct rlog_found_entry {
 struct rlog_found {
     uint64_t term;
     uint64_t vote;
-    /* An index that was committed before an earlier stop, or 0. It serves only to detect a leader
-     * that lacks committed entries (rule STOPPED in docs/internals/raft.md). */
+    /* An index that was committed before an earlier stop, or 0. The log uses it only to detect a
+     * leader that lacks committed entries (rule STOPPED in docs/internals/raft.md). */
     uint64_t commit;
     struct history_id history;
     struct rlog_snapshot_meta snapshot;

@@ -117,6 +117,9 @@ enum status disk_close(struct disk *d, bool is_clean);
 /* Sets the commit index that a clean stop records, unless an earlier stop has recorded a higher
  * one (rlog_found.commit). */
 void disk_set_commit(struct disk *d, uint64_t index);
+/* Records a higher commit index at once, so that it outlasts a crash. The entries up to it must be
+ * synced. Blocks for an fsync. After a failure, the next start finds an earlier index. */
+void disk_record_commit(struct disk *d, uint64_t index);
 
 /* Returns the interface to pass to rlog_open(). It is valid until d is closed. */
 struct rlog_disk *disk_rlog(struct disk *d);

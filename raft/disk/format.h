@@ -85,7 +85,7 @@ struct disk_boot {
     char boot_id[DISK_BOOT_ID_MAX + 1];
     uint64_t started_ms; /* The wall-clock time of the latest start. */
     uint32_t crashes;    /* The result of disk_count_crashes() in that run. */
-    uint64_t commit;     /* The commit index at the latest clean stop. */
+    uint64_t commit;     /* See rlog_found.commit. */
 };
 
 /* Returns the size of a record on disk, including its header and padding. */

@@ -8,10 +8,12 @@
 #include "raft/bootstrap.h"
 #include "raft/members.h"
 #include "raft/rlog.h"
+#include "replica/standby.h"
 
 #include <stdio.h>
 
 #define CHECK_INTERVAL_MS    200
+#define COMMIT_INTERVAL_MS   5000
 /* The watchdog's own time suits election timeouts up to this one. */
 #define WATCHDOG_ELECTION_MS 1000
 
@@ -181,6 +183,19 @@ watch_split_file(struct node *n)
     uv_stop(&n->loop);
 }
 
+/* After a crash, a standby that has lost its site has no leader from which to learn the commit index.
+ * A failover needs it for the time from which messages are rescued. */
+static void
+record_standby_commit(struct node *n, uint64_t now_ms)
+{
+    struct rlog_status log;
+    if (now_ms < n->commit_at_ms || !standby_own_copy(n->replica).is_complete)
+        return;
+    n->commit_at_ms = now_ms + COMMIT_INTERVAL_MS;
+    rlog_get_status(replica_rlog(n->replica), &log);
+    disk_record_commit(n->disk, min_u64(log.commit_index, log.synced_index));
+}
+
 void
 node_watch_members(struct node *n, uint64_t now_ms)
 {
@@ -201,6 +216,7 @@ node_watch_members(struct node *n, uint64_t now_ms)
     }
     watch_removal(n);
     watch_split_file(n);
+    record_standby_commit(n, now_ms);
     net_set_watchdog_delay(n->net, watchdog_delay_ms(n));
 }
 

@@ -119,6 +119,7 @@ struct node {
     /* The version of the member list that the peer links use. */
     uint64_t members_generation;
     uint64_t members_committed;
+    uint64_t commit_at_ms;  /* When a standby next records its commit index. */
     uint64_t members_at_ms; /* When to check next whether this node was removed. */
     bool is_removed;        /* True if the peers reject this node as a non-member. */
     /* True if this node has served alone although its cluster has other voters, or if `cluster recover`

@@ -9,6 +9,7 @@ import { Cluster, until } from "../lib/harness.mjs";
 import { Topics, holdfastctl } from "../lib/subscriptions.mjs";
 
 const STANDBY = 4;
+const BOOT_COMMIT_OFFSET = 176;
 const SHORT_ELECTION_MS = 300;
 const t = new Topics();
 const path = (name) => join(t.cluster.dir, `node${STANDBY}`, name);
@@ -38,10 +39,10 @@ before(async () => {
   const publisher = await t.client("jobs", "publisher");
   const { applied_index: index } = status(leader);
   await until(() => status(STANDBY).applied_index >= index && status(STANDBY).complete);
-  committedMs = status(STANDBY).complete_as_of_ms;
-  t.cluster.run("stop", String(STANDBY)); // This records the commit index.
-  t.cluster.run("start", String(STANDBY));
-  await until(() => status(STANDBY).applied_index >= index);
+  const copy = status(STANDBY);
+  committedMs = copy.complete_as_of_ms;
+  // The standby has neither a snapshot nor a clean stop.
+  await until(() => readFileSync(path("data/boot")).readBigUInt64LE(BOOT_COMMIT_OFFSET) >= copy.applied_index);
 
   const pids = t.cluster.pids();
   for (const id of [1, 2, 3]) if (id !== leader) process.kill(pids[id - 1], "SIGSTOP");
