@@ -442,7 +442,10 @@ handle_key_delete(struct command *command)
         !leaves_a_manager(command, NULL) || !check_dependents(command, id, NULL))
         return;
     if (command->options.is_dry_run) {
-        reply_deleted_cb(command);
+        if (access_find(command_state(command), id) != NULL)
+            reply_deleted_cb(command);
+        else
+            reply_missing_cb(command);
         return;
     }
     enum status st = broker_delete_access(command_broker(command), id, &batch);

@@ -163,6 +163,11 @@ test("the dry run of a deletion names no dependent that the key may not see", as
   assert.match(sources_note, /^It is the alternate exchange of spare-user and others,/);
 });
 
+test("the dry run of a key's deletion fails for a mistyped name", async () => {
+  for (const unbind of [false, true])
+    assert.equal(await api.status("key/delete", { name: "mistyped", unbind, "dry-run": true }), 404);
+});
+
 test("only the control socket can remove the last key that can manage keys", async () => {
   const name = api.key.id;
   await api.ok("key/create", { name: "expired", allow: "*:admin", expires: "now" });
