@@ -233,7 +233,7 @@ test("a file from RabbitMQ adds what is supported, and lists the rest", async ()
   await publish(shop, "amq.topic", "a.b", "a");
   assert.equal((await shop.purgeQueue("q")).messageCount, 1);
   ctl("queue", "set", "shop~q", "max-length=7");
-  assert.match(apply(rabbit, "--skip-unsupported"), /^(skip .*\n){10}no changes\n$/);
+  assert.match(apply(rabbit, "--skip-unsupported"), /^(skip .*\n){9}no changes\n$/);
   rabbit.queues.push({ name: "q", vhost: "/shop" });
   refused(rabbit, /duplicate name 'shop~q': .* are the same vhost/);
 });
