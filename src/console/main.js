@@ -21,6 +21,7 @@ import { tasksScreen } from "./tasks.js";
 import { extendToast, refresh, scheduleUpdate, showToast, showScreen, shownAt } from "./screen.js";
 import { startSearch } from "./search.js";
 import { askProxy, endProxySession, showAccount, signInScreen, signOut } from "./sign-in.js";
+import { sourcesScreen } from "./subscriptions.js";
 import { subscriptionsScreen, topicScreen, topicsScreen } from "./topics.js";
 import { binScreen, trashScreen } from "./trash.js";
 
@@ -37,6 +38,7 @@ const ROUTES = [
   { path: "topics", screen: topicsScreen, title: "Topics", shortcut: "t" },
   { path: "topic", screen: topicScreen, under: "topics" },
   { path: "subscriptions", screen: subscriptionsScreen, under: "topics" },
+  { path: "sources", screen: sourcesScreen, under: "topics" },
   { path: "schedules", screen: schedulesScreen, title: "Schedules", shortcut: "s" },
   { path: "schedule", screen: scheduleScreen, under: "schedules" },
   { path: "tasks", screen: tasksScreen, title: "Tasks", shortcut: "r" },

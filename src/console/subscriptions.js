@@ -1,9 +1,10 @@
 // The parts that show and change subscriptions. The topic screen and the queue screen share them.
 import { ApiError, runCommand, may, maySee } from "./api.js";
 import { h } from "./dom.js";
-import { capitalize, count, number, route, topicName } from "./format.js";
+import { capitalize, count, decoded, number, route, topicName } from "./format.js";
 import { hostOfTyped } from "./hosts.js";
 import { rememberName } from "./names.js";
+import { pager } from "./pager.js";
 import {
   amount,
   button,
@@ -13,6 +14,7 @@ import {
   field,
   fieldLabel,
   form,
+  head,
   hostNote,
   section,
   selectField,
@@ -205,6 +207,28 @@ export function topicsOfQueue({ queue, bindings = [], binding_count: all }, exch
   return [
     list(exchangesLabel, "Exchange", ofExchanges),
     list("Topics", "Topic", ofTopics),
-    all > bindings.length && h("p.empty", `And ${number(all - bindings.length)} more.`),
+    all > bindings.length &&
+      h(
+        "p.empty",
+        `And ${number(all - bindings.length)} more. `,
+        h("a", { href: route("sources", queue) }, "All sources"),
+      ),
   ];
+}
+
+/** @type {(encoded: string) => object} Lists all exchanges and topics to which a queue or exchange is bound. */
+export function sourcesScreen(encoded) {
+  const queue = decoded(encoded);
+  const list = pager("subscription/list", "subscriptions", { queue });
+  const title = `Sources of ${queue}`;
+  /** @type {(page: { rows: any[] }) => Element} */
+  const view = (page) =>
+    h(
+      "div.column",
+      head(h("h1", title)),
+      topicsOfQueue({ queue, bindings: page.rows }),
+      page.rows.length === 0 && h("p.empty", list.empty("There are no sources.")),
+      list.buttons(page),
+    );
+  return { title, load: list.load, view };
 }

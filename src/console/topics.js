@@ -195,7 +195,7 @@ export function topicScreen(name) {
       ),
       topic.archive_since_ms && archiveChart(topic),
       subscriptions(topic),
-      topicsOfQueue({ ...topic, queue: name }, "Receives from"),
+      topicsOfQueue({ ...topic, queue: topicName(name) }, "Receives from"),
       schedules.view(),
       tasks.length > 0 && section("Tasks", null, taskList(tasks)),
       policySection(topic),
