@@ -20,20 +20,23 @@ import { action, draw, openDialog } from "./screen.js";
 
 /** @typedef {{ topic: string, subscription: string }} Pair */
 /** @typedef {{ vhost: string, source: any, destination: any, destination_type: string, routing_key: any,
- *   arguments?: any }} Binding */
+ *   arguments?: any, arguments_text?: string }} Binding */
 
 const MAX_BINDINGS = 200000; // more than BINDINGS_TEXT_BYTES in src/filter/bindings.h can hold
 const PAGE_SIZE = 100;
 
+/** @type {(binding: Binding) => string} Arguments of different types can look alike, so a description is not unique. */
+const bindingKey = ({ routing_key: key, arguments: more }) => JSON.stringify([key, more]);
+
 /** @type {(pair: Pair) => Promise<Binding[]>} */
 export async function fetchBindings({ topic, subscription: queue }) {
   const { rows } = await fetchRows("binding/list", "bindings", { topic, queue, count: MAX_BINDINGS });
-  return [...new Map(rows.map((row) => [describeBinding(row), row])).values()]; // Pages can overlap.
+  return [...new Map(rows.map((row) => [bindingKey(row), row])).values()]; // Pages can overlap.
 }
 
 /** @type {(binding: Binding) => string} */
-export const describeBinding = ({ routing_key: key, arguments: more }) =>
-  (typeof key === "string" ? `'${key}'` : JSON.stringify(key)) + (more ? ` ${JSON.stringify(more)}` : "");
+export const describeBinding = ({ routing_key: key, arguments: more, arguments_text: text }) =>
+  (typeof key === "string" ? `'${key}'` : JSON.stringify(key)) + (more ? ` ${text ?? JSON.stringify(more)}` : "");
 
 /** @type {(pair: Pair, binding: Binding) => Element | false} */
 function removeButton({ topic, subscription: name }, binding) {
@@ -80,7 +83,7 @@ export async function openRoutingKeysDialog(pair) {
           { kind: "do", cell: (/** @type {Binding} */ row) => removeButton(pair, row) },
         ],
         rows: rows.slice(0, wanted),
-        key: describeBinding,
+        key: bindingKey,
         empty: "No routing key matches.",
       }),
       buttonRow(

@@ -17,9 +17,12 @@
 #include "broker/topic/route.h"
 #include "broker/topic/route_report.h"
 #include "command/attributes.h"
+#include "diagnostics/declared.h"
 #include "queue/metadata.h"
 
 #include <string.h>
+
+#define ARGUMENTS_TEXT_BYTES 4096
 
 #define ARGUMENT_VALUES_MAX 4096
 
@@ -351,6 +354,13 @@ put_row_cb(struct page *p, const struct queue *from, const struct queue *to, str
 {
     json_object_begin(&p->w, NULL);
     binding_put_members(&p->w, from, to, binding);
+    if (p->command->options.queue != NULL && binding.arguments.size > 0 &&
+        binding.arguments.size <= ARGUMENTS_TEXT_BYTES) {
+        struct bytes text = {0};
+        declared_format_arguments(&text, binding.arguments);
+        json_put_text(&p->w, "arguments_text", slice_of(text.data, text.size));
+        bytes_fini(&text);
+    }
     json_object_end(&p->w);
 }
 
