@@ -5,7 +5,7 @@ import { h } from "./dom.js";
 import { DAY, MINUTE, SECOND, count, duration, number, rate, route, size } from "./format.js";
 import { pager } from "./pager.js";
 import { amount, head, mark, queueLink, section, table } from "./parts.js";
-import { advice } from "./problems.js";
+import { advice, listedProblems } from "./problems.js";
 
 const PROTOCOLS = {
   websocket: "WebSocket",
@@ -164,7 +164,7 @@ export function nodesScreen(id) {
   function view(page) {
     const { overview } = connection;
     if (!overview.nodes) return head(h("h1", "Nodes"));
-    const problems = isContradicted() ? [] : overview.problems.filter(({ queue }) => !queue);
+    const problems = isContradicted() ? [] : listedProblems(overview).filter(({ queue }) => !queue);
     return h(
       "div.column",
       head(h("h1", "Nodes")),

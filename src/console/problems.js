@@ -62,6 +62,9 @@ export const advice = ({ kind, queue, cause, next }) => [
 /** Returns true for a critical problem of the cluster or a node. Such a problem can affect every queue. */
 const isOutage = ({ queue, severity }) => !queue && severity === "critical";
 
+/** @type {(overview: any) => any[]} Returns the most severe problems, and one of each other kind. */
+export const listedProblems = ({ problems, further_problems: further = [] }) => [...problems, ...further];
+
 let announced = null;
 
 /** Announces a new severe problem in a toast, which appears on every screen and is read by screen readers. */
@@ -180,7 +183,7 @@ export function problemList() {
   }
 
   return (overview) => {
-    const problems = [...overview.problems, ...(overview.further_problems ?? [])];
+    const problems = listedProblems(overview);
     const outages = groupByKind(problems.filter(isOutage));
     const groups = groupByKind(problems.filter((problem) => !isOutage(problem)));
     const hidden = groups.slice(MAX_GROUPS).reduce((sum, group) => sum + groupSize(group, overview), 0);
