@@ -107,6 +107,8 @@ const asBytes = (text) => String.fromCharCode(...new TextEncoder().encode(text))
 function explainUnavailable({ error, unavailable }) {
   const [, node, reached, peers, cause] = /^node (\d+) reaches (\d+) of (\d+) peers: (.*)$/s.exec(unavailable) ?? [];
   if (!node) return unavailable ?? error;
+  if (cause.includes("is a standby"))
+    return `Node ${node} is a standby, which accepts no access key. Open the console on another node. If the voters are lost, run 'holdfastctl problems' on this node's machine.`;
   const isAlone = reached === "0" && peers !== "0";
   return [
     sentence(`this node (${node}) reaches ${isAlone ? "none" : reached} of its peers: ${cause}`),

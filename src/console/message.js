@@ -240,7 +240,7 @@ function buttons({ id, queue, state, reason, origin, waits_for, lease_until_ms }
   };
   const release = {
     title: "Release this message?",
-    text: "It returns to the queue without using an attempt. Its consumer is not told, and may still be working on it.",
+    text: "It returns to the queue without using an attempt. Its consumer is not told, and may still finish and delete it.",
     verb: "Release 1",
     async work() {
       const { promoted } = await runCommand("msg/promote", { queue, id, force: true });
