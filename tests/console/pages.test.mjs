@@ -47,6 +47,15 @@ after(async () => {
 
 it("tells an administrator that the trash is empty", () => tab.visit("trash", "The trash is empty."));
 
+it("sends the visitor of a standby to another node", async () => {
+  const visitor = await Tab.open(browser, node.admin);
+  const unavailable = "node 4 reaches 3 of 3 peers: this node is a standby, which serves no clients";
+  await visitor.page.route("**/v1/**", (route) => route.fulfill({ status: 503, json: { error: "", unavailable } }));
+  await visitor.submitKey(cluster.info.access_key);
+  await visitor.sees("Node 4 is a standby, which accepts no access key. Open the console on another node.");
+  await visitor.page.context().close();
+});
+
 describe("an exchange", () => {
   const keys = Array.from({ length: 24 }, (_, n) => `shop.subscription.created.${n + 10}`);
 
@@ -110,7 +119,7 @@ describe("an exchange", () => {
     await tab.examine("exchange");
     await tab.visit("topic/inner", /The exchange is internal.* Receives from .*shop Routing keys: '#\.33'/);
     await tab.examine("internal-exchange");
-    assert.doesNotMatch(await tab.text(), /Connect|Send a test message|New schedule/);
+    assert.equal(await tab.button(/^(Connect|Send a test message|New schedule)/).count(), 0);
   });
 
   it("warns about a schedule whose message reaches no queue", async () => {
@@ -124,6 +133,40 @@ describe("an exchange", () => {
     await tab.examine("unroutable-schedule");
     assert.equal(ctl("schedule", "set", "lost", "--subject", keys[0]).warning, undefined);
   });
+});
+
+it("shows and removes a binding whose arguments JSON cannot preserve", async () => {
+  await channel.assertExchange("by-header", "headers");
+  await channel.assertQueue("sized");
+  for (const size of [5, 6]) await channel.bindQueue("sized", "by-header", "", { size }); // These are 8-bit integers.
+  await tab.visit("topic/by-header", "sized");
+  await tab.click(/^Edit: routing keys/);
+  await tab.click(`Remove '' {"size":5}`);
+  await tab.answer("Remove 1");
+  await tab.sees(`Routing keys: '' {"size":6} Edit`);
+});
+
+it("leads to all sources of a queue or exchange that has more than its page lists", async () => {
+  await channel.assertQueue("sink");
+  await channel.assertExchange("funnel", "fanout");
+  for (let n = 100; n <= 300; n++) {
+    await channel.assertExchange(`source-${n}`, "fanout");
+    await channel.bindQueue("sink", `source-${n}`, "");
+    await channel.bindExchange("funnel", `source-${n}`, "");
+  }
+  for (const path of ["topic/funnel", "queue/sink"]) {
+    await tab.visit(path, "And 1 more.");
+    await tab.link("All sources").click();
+    await tab.sees(/Sources of .*source-149 .*Page 1/);
+  }
+  for (const page of [2, 3, 4, 5]) {
+    await tab.click("Next page");
+    await tab.sees(`Page ${page}`);
+  }
+  await tab.examine("sources");
+  await tab.click("Unbind sink from source-300");
+  await tab.answer("Unbind");
+  await tab.sees("The list has ended.");
 });
 
 it("shows a long filter completely on request", async () => {
@@ -217,7 +260,8 @@ it("counts the matches in the trash, and tells an earlier purge from a final del
   await tab.click("Delete the matches");
   await tab.sees(/Delete 11 messages from mixed\?.* This includes 10 messages in the trash/);
   await tab.answer("Delete 11");
-  await tab.sees("Deleted 11 from mixed, including 10 in the trash. Earlier: Deleted 10 from mixed. Undo");
+  // The announcement of a problem can come between the two sentences.
+  await tab.sees(/Deleted 11 from mixed, including 10 in the trash\..* Earlier: Deleted 10 from mixed\. Undo/);
   await tab.examine("earlier-undo");
 });
 
