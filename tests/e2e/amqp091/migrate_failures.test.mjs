@@ -61,6 +61,10 @@ test("a wrong command fails before any message is received, and shows no passwor
     assert.match(run.stderr, text);
     for (const hidden of [secret, "not-the-password"]) assert.ok(!(run.stdout + run.stderr).includes(hidden));
   }
+  for (const more of [[], ["--help"]]) {
+    const { stdout, stderr } = await startMigration(cluster, [withPassword(url, "not-the-password"), ...more]).ended;
+    assert.doesNotMatch(stdout + stderr, /not-the-password/);
+  }
   assert.equal((await host.from.get("jobs")).fields.redelivered, false);
 });
 
