@@ -116,7 +116,7 @@ test("a long queue moves with concurrent requests, and each message arrives once
   assert.deepEqual(bodies(await f.fresh.drain("long")), range(1500));
 });
 
-test("a dead letter keeps its source, and is redriven to it", async () => {
+test("a dead letter keeps its source through a restart, and is redriven to it", async () => {
   const RedrivePolicy = JSON.stringify({ deadLetterTargetArn: arn("sqs", await create("dead")), maxReceiveCount: 1 });
   await f.old.send(await create("work", { RedrivePolicy }), numbered(1));
   await until(async () => {
@@ -124,6 +124,8 @@ test("a dead letter keeps its source, and is redriven to it", async () => {
     return (await f.old.counts("dead"))[0] === 1;
   });
   await migrate(0, "from", "dead");
+  for (const command of ["kill", "start"]) await f.fresh.cluster.command(command, "1");
+  await f.fresh.cluster.waitLeader();
   await f.fresh.sqs("StartMessageMoveTask", "dead", { SourceArn: arn("sqs", "dead") });
   await until(async () => (await f.fresh.counts("work"))[0] === 1);
 });
