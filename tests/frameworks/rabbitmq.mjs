@@ -42,7 +42,7 @@ export const waitForRabbitMQ = () => until(() => connect(RABBITMQ_URL), START_MS
 
 /** Starts the RabbitMQ that `install` has put into the fixture's directory, and kills it when the test `t` ends.
  * Returns a function that runs a shell script with the tools of both brokers. `hasApi` enables the management
- * plugin. */
+ * plugin. The function's restart() kills RabbitMQ and starts it again. */
 export async function startRabbitMQ(t, fixture, { hasApi = false } = {}) {
   const home = `${fixture.cluster.dir}/rabbitmq`;
   const { access_key: key, ca } = fixture.cluster.info;
@@ -55,8 +55,13 @@ export async function startRabbitMQ(t, fixture, { hasApi = false } = {}) {
   };
   if (hasApi) writeFileSync(env.RABBITMQ_ENABLED_PLUGINS_FILE, "[rabbitmq_management].\n");
   fixture.start(t, ["epmd"], env);
-  fixture.start(t, ["rabbitmq-server"], env);
-  await waitForRabbitMQ();
-  if (hasApi) await until(() => fetch(RABBITMQ_API_URL), START_MS, 500);
-  return (script) => fixture.run(["bash", "-ec", script], env).join("\n");
+  let server;
+  async function restart() {
+    await server?.stop("SIGKILL");
+    server = fixture.start(t, ["rabbitmq-server"], env);
+    await waitForRabbitMQ();
+    if (hasApi) await until(() => fetch(RABBITMQ_API_URL), START_MS, 500);
+  }
+  await restart();
+  return Object.assign((script) => fixture.run(["bash", "-ec", script], env).join("\n"), { restart });
 }

@@ -98,7 +98,7 @@ export class Fixture {
         until(() => (assert.ok(output.includes(text), `"${text}" is missing from:\n${output}`), true), 120000),
       count: (line) => output.split("\n").filter((printed) => printed === line).length,
       lines: () => output.split("\n"),
-      stop: () => (child.kill(), exited),
+      stop: (signal) => (child.kill(signal), exited),
     };
   }
 

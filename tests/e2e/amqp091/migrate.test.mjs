@@ -115,6 +115,25 @@ test("a length limit makes the tool wait even with drop-head, and holds up no ot
   assert.equal((await resultOf(run)).row.counted.redelivered, 0);
 });
 
+for (const [verb, source, target] of [
+  ["from", "from", "to"],
+  ["to", "to", "from"],
+])
+  test(`migrate ${verb} waits for a limit in bytes, which holds up no other queue`, async () => {
+    const host = await Host.create(`bytes-${verb}`, { z: {} });
+    const bodies = numbers(1500).map((n) => n.padStart(100));
+    await host[source].assertQueue("sized");
+    await host[target].assertQueue("sized", { arguments: { "x-max-length-bytes": 90000 } });
+    await fill(host[source], "sized", bodies);
+    await fill(host[source], "z", numbers(600));
+    const run = host.start(verb, "--yes");
+    await until(async () => (await countOf(host[target], "z")) === 600);
+    const { take } = await consume(host[target], "sized", { noAck: true });
+    for (const body of bodies) assert.equal(String((await take())[0].content), body);
+    const { moved, row } = await resultOf(run);
+    assert.deepEqual([moved, row.sized.redelivered], [2100, 0]);
+  });
+
 test("the others pass a message that is too large, which stays at the source", async () => {
   const host = await Host.create("large", { jobs: {} });
   host.ctl("queue", "set", "jobs", "max-message-bytes=1024");

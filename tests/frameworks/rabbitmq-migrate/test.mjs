@@ -35,7 +35,7 @@ async function disconnectTool() {
 }
 
 test("migrate moves messages from RabbitMQ and back", async (t) => {
-  await startRabbitMQ(t, fixture, { hasApi: true });
+  const shell = await startRabbitMQ(t, fixture, { hasApi: true });
   t.after(closeAll);
   const rabbit = await openChannel(await connect(RABBITMQ_URL));
   const key = fixture.cluster.info.access_key;
@@ -71,6 +71,13 @@ test("migrate moves messages from RabbitMQ and back", async (t) => {
     assert.equal(String((await get(here, "jobs")).content), "dead");
   });
 
+  await t.test("a quorum queue with a single active consumer and a dead-letter exchange moves", async () => {
+    const options = { arguments: { ...QUORUM.arguments, "x-single-active-consumer": true } };
+    await declare("single", { ...options, deadLetterExchange: "amq.direct" });
+    await fill(rabbit, "single", numbers(3));
+    assert.equal((await resultOf(start("from"))).row.single.moved, 3);
+  });
+
   await t.test(
     "the way back removes a foreign user-id, and respects both length limits and the size limit",
     async () => {
@@ -89,6 +96,20 @@ test("migrate moves messages from RabbitMQ and back", async (t) => {
       assert.doesNotMatch(await (await api("GET", "exchanges")).text(), /holdfast\.migrate/);
     },
   );
+
+  await t.test("messages that exceed the target's limit in bytes wait without a redelivery", async () => {
+    const bodies = numbers(1500).map((n) => n.padStart(100));
+    await rabbit.assertQueue("sized", QUORUM);
+    await here.assertQueue("sized", { arguments: { "x-max-length-bytes": 50000 } });
+    await declare("unlimited");
+    await fill(rabbit, "sized", bodies);
+    await fill(rabbit, "unlimited", ["other"]);
+    const run = start("from", "sized", "--queue", "unlimited");
+    await until(() => countOf(here, "unlimited"), WAIT_MS);
+    for (const body of bodies) assert.equal(String((await get(here, "sized")).content), body);
+    const { moved, row } = await resultOf(run);
+    assert.deepEqual([moved, row.sized.redelivered], [1501, 0]);
+  });
 
   await t.test("a broken connection loses nothing, and large messages arrive intact", async () => {
     const large = [randomBytes(8 << 20), randomBytes(16 << 20)];
@@ -117,5 +138,29 @@ test("migrate moves messages from RabbitMQ and back", async (t) => {
     const { row, moved, clients } = await resultOf(start("from"), EXIT.refused);
     assert.deepEqual([row.log.rule, row.wait.rule, moved], ["stream", "delay", 0]);
     assert.ok(clients.every((client) => client.startsWith("guest at 127.0.0.1:")));
+  });
+
+  await t.test("a quorum queue without a leader does not count as empty", async () => {
+    await declare("silent", QUORUM);
+    await fill(rabbit, "silent", numbers(3));
+    shell(`rabbitmqctl eval "ra:stop_server(quorum_queues, {'%2F_silent', node()})."`);
+    assert.equal(await countOf(rabbit, "silent"), 0);
+    const { status, stdout, stderr } = await start("from", "silent").ended;
+    assert.equal(status, EXIT.unreachable, stdout + stderr);
+  });
+
+  await t.test("a kill of RabbitMQ loses nothing", async () => {
+    const bodies = numbers(4 * COUNT);
+    await declare("killed", QUORUM);
+    await fill(rabbit, "killed", bodies);
+    const run = start("from", "killed", "--queue", "silent");
+    await until(() => countOf(here, "killed"), WAIT_MS, 1);
+    await shell.restart();
+    // The tool gives up if RabbitMQ starts slowly.
+    if ((await run.ended).status !== EXIT.done)
+      await resultOf(start("from", "killed", "--queue", "silent", "--follow", "--idle", "5"));
+    assert.match(run.stderr, /connecting again/);
+    assert.deepEqual([...new Set(await drain(here, "killed"))].sort(), bodies.sort());
+    assert.deepEqual(await drain(here, "silent"), numbers(3));
   });
 });

@@ -140,7 +140,8 @@ static void
 source_row_cb(struct migrate_queue *q, const struct json_object *row)
 {
     q->dead = reply_u64(row, "dead");
-    q->pending = excess_u64(reply_u64(row, "messages"), q->dead + q->ready + q->refused);
+    q->pending =
+        excess_u64(reply_u64(row, "messages"), q->dead + q->ready + q->refused + q->unsent);
 }
 
 enum ctl_exit
@@ -197,7 +198,7 @@ choose(struct cluster_target *t,
         const struct slice message = migrate_batch_encoded(batch, i);
         if (count > 0 && t->data.size + message.size + 2 * FOREIGN_TEXT_BYTES > PART_BYTES)
             break;
-        bytes_put_u64(&t->data, batch->first_number + i);
+        bytes_put_u64(&t->data, batch->items[i].number);
         bytes_put_block(&t->data, slice_from_text(batch->items[i].queue->name));
         bytes_put_slice(&t->data, message);
         chosen[count++] = i;
@@ -214,7 +215,7 @@ handle_stop(struct cluster_target *t,
             size_t i,
             bool *skipped)
 {
-    const struct migrate_queue *q = batch->items[i].queue;
+    struct migrate_queue *q = batch->items[i].queue;
     char reason[400] = "";
     if (reply_copy_text(reply, "refused", reason, sizeof reason) && reason[0] != '\0') {
         migrate_batch_refuse(t->o, batch, i, reason);
@@ -225,6 +226,7 @@ handle_stop(struct cluster_target *t,
         return ctl_fail(t->o, CTL_FAILED, "cannot parse the node's reply");
     (void)snprintf(batch->waits_for, sizeof batch->waits_for, "the queue '%.90s': %s", q->name,
                    reason);
+    batch->full = q;
     for (; i < batch->count; i++)
         skipped[i] |= batch->items[i].queue == q;
     return CTL_DONE;

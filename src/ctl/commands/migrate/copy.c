@@ -1,6 +1,7 @@
 /* The loop works in passes. A pass counts all queues on both sides, and then gives each queue that can
  * be copied one turn. A turn takes no more messages than the target has space for, so a full queue
- * does not hold up the others.
+ * does not hold up the others. That space is an estimate. The messages that do not fit after all are
+ * parked: they stay unacknowledged, and their queue's next turns only try to store them.
  *
  * Invariants:
  *
@@ -31,6 +32,7 @@
 #define CONNECT_MS    20000 /* How long one try to reconnect lasts. */
 #define RECOVERY_MS   5000
 #define TRIES_MAX     3
+#define PARKED_BYTES  (32u << 20) /* From this total on, the loop waits instead of parking. */
 #define FINAL_PASSES  3 /* Without --follow, the passes that take what arrives during the copy. */
 #define SMALL_BYTES   (512u << 10) /* A smaller batch also takes the messages of the next queue. */
 
@@ -47,8 +49,11 @@ struct copy {
     uint64_t busy_ms;   /* When the source last had a message that can still move. */
     uint64_t note_ms;   /* When the current wait must be reported, or 0. */
     unsigned tries;     /* The reconnections since the last progress. */
+    unsigned returns;   /* Those that have used up a delivery of refused or parked messages. */
+    uint64_t numbered;  /* The number of the last item. */
     unsigned final_passes;
     unsigned empty_passes;
+    bool is_last;      /* True once the last pass has ended. */
     bool is_abandoned; /* True if a signal has ended a wait, so that nothing more is sent. */
 };
 
@@ -133,6 +138,8 @@ count_once(struct copy *c)
     }
     if (code == CTL_DONE)
         code = source->count_cb(source, &c->chosen);
+    if (code == CTL_DONE && c->is_last && source->verify_cb != NULL)
+        code = source->verify_cb(source, &c->chosen);
     if (code == CTL_DONE && c->plan.is_leaving)
         code = cluster_side_count(c->o, c->plan.broker, &c->chosen);
     struct migrate_queues needed = migrate_queues_select(
@@ -178,26 +185,106 @@ has_unsent(const struct migrate_batch *batch)
     return false;
 }
 
-/* Adds the outcomes of the batch to the counts of its queues, and empties it. */
+/* Adds the outcomes of a batch to the counts of its queues, and empties it. */
 static void
-tally(struct copy *c)
+tally(const struct copy *c, struct migrate_batch *batch)
 {
-    for (const struct migrate_item *i = c->batch.items; i < c->batch.items + c->batch.count; i++) {
+    for (const struct migrate_item *i = batch->items; i < batch->items + batch->count; i++) {
         i->queue->moved += i->outcome == ITEM_STORED;
         i->queue->redelivered += i->outcome == ITEM_STORED && i->is_redelivered;
         i->queue->unsent += i->outcome == ITEM_UNSENT && c->is_abandoned;
         i->queue->refused += i->outcome == ITEM_REFUSED;
     }
-    migrate_batch_clear(&c->batch);
+    migrate_batch_clear(batch);
 }
 
-static bool
-holds_refused(const struct copy *c)
+static size_t
+parked_bytes(const struct copy *c)
 {
-    for (size_t i = 0; c->tries > 0 && i < c->chosen.count; i++)
-        if (c->chosen.items[i]->refused > 0)
-            return true;
-    return false;
+    size_t sum = 0;
+    for (size_t i = 0; i < c->chosen.count; i++)
+        if (c->chosen.items[i]->parked != NULL)
+            sum += sizeof(struct migrate_batch) + c->chosen.items[i]->parked->data.size;
+    return sum;
+}
+
+/* Parks item i of the batch if it is unsent. The source's prefetch leaves space for it. */
+static void
+park(struct migrate_batch *batch, size_t i)
+{
+    struct migrate_queue *q = batch->items[i].queue;
+    if (batch->items[i].outcome != ITEM_UNSENT)
+        return;
+    q->parked = q->parked ?: mem_calloc(1, sizeof *q->parked);
+    const struct moved_message m = migrate_batch_message(batch, i);
+    struct migrate_item *item = migrate_batch_add(q->parked, q, &m);
+    const size_t offset = item->offset;
+    *item = batch->items[i];
+    item->offset = offset;
+    batch->items[i].outcome = ITEM_PARKED;
+    q->unsent++;
+}
+
+static void
+free_parked(struct migrate_batch *parked)
+{
+    if (parked != NULL)
+        bytes_fini(&parked->data);
+    mem_free(parked);
+}
+
+/* Forgets the messages that the source gets back with the end of its connection. */
+static void
+forget_held(struct copy *c)
+{
+    bool has_held = false;
+    for (size_t i = 0; i < c->chosen.count; i++) {
+        struct migrate_queue *q = c->chosen.items[i];
+        has_held |= q->refused + q->unsent > 0;
+        free_parked(q->parked);
+        q->parked = NULL;
+        q->unsent = 0;
+        q->refused = c->plan.source->has_exact_counts ? 0 : q->refused;
+    }
+    c->returns += has_held;
+}
+
+/* Tries to store the batch until each item is stored, refused or parked. */
+static enum ctl_exit
+store(struct copy *c, struct migrate_batch *batch)
+{
+    const uint64_t park_ms = now_monotonic_ms() + NOTE_AFTER_MS;
+    uint64_t until_ms = UINT64_MAX;
+    enum ctl_exit code = CTL_DONE;
+    while (code == CTL_DONE && !c->is_abandoned && has_unsent(batch)) {
+        batch->full = NULL;
+        code = c->plan.target->send_cb(c->plan.target, batch);
+        if (code != CTL_DONE || !has_unsent(batch))
+            break;
+        if (interrupt_is_pending())
+            until_ms = min_u64(until_ms, now_monotonic_ms() + GRACE_MS);
+        c->is_abandoned = now_monotonic_ms() >= until_ms;
+        if (c->plan.source->can_park && now_monotonic_ms() >= park_ms &&
+            parked_bytes(c) < PARKED_BYTES)
+            for (size_t i = 0; i < batch->count; i++)
+                if (batch->items[i].queue == batch->full)
+                    park(batch, i);
+        code = wait_for(c, batch->waits_for);
+    }
+    return code;
+}
+
+/* Acknowledges a batch for which the target has returned `code`, and empties it. */
+static enum ctl_exit
+settle(struct copy *c, struct migrate_batch *batch, enum ctl_exit code)
+{
+    /* After a failure of the target, its stored messages must still be acknowledged. */
+    if (code != CTL_UNREACHABLE) {
+        const enum ctl_exit settled = c->plan.source->settle_cb(c->plan.source, batch);
+        code = code ?: settled;
+    }
+    tally(c, batch);
+    return code;
 }
 
 /* Stores and acknowledges the batch. */
@@ -205,32 +292,37 @@ static enum ctl_exit
 flush(struct copy *c)
 {
     struct migrate_batch *batch = &c->batch;
-    uint64_t until_ms = UINT64_MAX;
-    enum ctl_exit code = CTL_DONE;
     if (batch->count == 0)
         return CTL_DONE;
-    while (code == CTL_DONE && !c->is_abandoned &&
-           (code = c->plan.target->send_cb(c->plan.target, batch)) == CTL_DONE &&
-           has_unsent(batch)) {
-        if (interrupt_is_pending())
-            until_ms = min_u64(until_ms, now_monotonic_ms() + GRACE_MS);
-        c->is_abandoned = now_monotonic_ms() >= until_ms;
-        code = wait_for(c, batch->waits_for);
+    for (size_t i = 0; i < batch->count; i++) {
+        batch->items[i].number = ++c->numbered;
+        if (batch->items[i].queue->parked != NULL) /* No message may pass a parked one. */
+            park(batch, i);
     }
-    /* After a failure of the target, its stored messages must still be acknowledged. */
-    if (code != CTL_UNREACHABLE) {
-        const enum ctl_exit settled = c->plan.source->settle_cb(c->plan.source, batch);
-        code = code ?: settled;
-    }
-    tally(c);
+    const enum ctl_exit code = settle(c, batch, store(c, batch));
     if (code != CTL_DONE)
         return code;
     c->moved_ms = c->busy_ms = now_monotonic_ms();
     c->note_ms = 0;
-    /* Each reconnection uses up a delivery of the refused messages, whatever else moves. */
-    if (!holds_refused(c))
-        c->tries = 0;
+    c->tries = 0;
     return CTL_DONE;
+}
+
+/* Tries once to store the parked messages of q. */
+static enum ctl_exit
+retry_parked(struct copy *c, struct migrate_queue *q)
+{
+    struct migrate_batch *batch = q->parked;
+    enum ctl_exit code = c->plan.target->send_cb(c->plan.target, batch);
+    q->parked = NULL;
+    q->unsent = 0;
+    for (size_t i = 0; i < batch->count; i++)
+        park(batch, i);
+    if (q->parked != NULL)
+        memcpy(q->parked->waits_for, batch->waits_for, sizeof batch->waits_for);
+    code = settle(c, batch, code);
+    free_parked(batch);
+    return code;
 }
 
 static void
@@ -246,7 +338,8 @@ show_progress(struct copy *c, const struct migrate_queue *q, uint64_t total)
 static bool
 is_stopping(const struct copy *c, const struct migrate_queue *q)
 {
-    return interrupt_is_pending() || q->refused >= MIGRATE_UNACKED_MAX || c->is_abandoned;
+    return interrupt_is_pending() || q->refused >= MIGRATE_UNACKED_MAX || q->parked != NULL ||
+           c->is_abandoned;
 }
 
 /* Moves about `wanted` messages of q. The last ones may stay in the batch. */
@@ -284,6 +377,14 @@ static enum ctl_exit
 visit(struct copy *c, struct migrate_queue *q, struct pass *pass)
 {
     const bool has_exact_count = c->plan.source->has_exact_counts;
+    if (q->parked != NULL && !c->is_abandoned) {
+        const uint64_t before = q->unsent;
+        const enum ctl_exit code = retry_parked(c, q);
+        pass->taken += before - q->unsent;
+        pass->has_later = pass->is_behind = true;
+        pass->blocked = q->parked != NULL ? q : pass->blocked;
+        return code;
+    }
     if (q->rule == RULE_TEMPORARY || q->rule == RULE_STREAM || is_stopping(c, q))
         return CTL_DONE;
     pass->has_later |= q->ready + q->pending > 0;
@@ -310,11 +411,11 @@ is_finished(struct copy *c, const struct pass *pass)
         c->busy_ms = now_ms;
     /* A dead letter can move between two queues that one pass counts at different times. */
     c->empty_passes = pass->has_later || pass->taken > 0 ? 0 : c->empty_passes + 1;
-    if (c->empty_passes > 0 && !holds_refused(c))
+    if (c->empty_passes > 0)
         c->tries = 0;
     if (c->o->is_follow)
         return c->empty_passes >= 2 && now_ms >= c->busy_ms + idle_ms;
-    if (pass->is_behind || pass->blocked != NULL)
+    if (pass->is_behind || pass->blocked != NULL || parked_bytes(c) > 0)
         return false;
     if (pass->taken > 0)
         return ++c->final_passes > FINAL_PASSES;
@@ -323,7 +424,7 @@ is_finished(struct copy *c, const struct pass *pass)
 
 /* Runs a pass on the current counts, and counts again. */
 static enum ctl_exit
-run_pass(struct copy *c, bool *ret_is_last)
+run_pass(struct copy *c)
 {
     struct pass pass = {};
     char what[FOREIGN_TEXT_BYTES + 64];
@@ -334,9 +435,11 @@ run_pass(struct copy *c, bool *ret_is_last)
         code = flush(c);
     if (code != CTL_DONE)
         return code;
-    *ret_is_last = interrupt_is_pending() || is_finished(c, &pass);
-    if (*ret_is_last) {
+    c->is_last = interrupt_is_pending() || is_finished(c, &pass);
+    if (c->is_last) {
         c->listed_ms = 0;
+    } else if (pass.taken == 0 && pass.blocked != NULL && pass.blocked->parked != NULL) {
+        code = wait_for(c, pass.blocked->parked->waits_for);
     } else if (pass.taken == 0 && pass.blocked != NULL) {
         (void)snprintf(what, sizeof what, "the queue '%s', which is %s at the target",
                        pass.blocked->name, pass.blocked->is_missing ? "missing" : "full");
@@ -356,8 +459,7 @@ reconnect(struct copy *c)
     ctl_progress_end(&c->progress);
     ctl_note(c->o, "connecting again, so up to %d messages may be repeated", MIGRATE_UNACKED_MAX);
     migrate_batch_clear(&c->batch);
-    for (size_t i = 0; i < c->chosen.count && c->plan.source->has_exact_counts; i++)
-        c->chosen.items[i]->refused = 0;
+    forget_held(c);
     c->listed_ms = 0;
     ctl_silence(c->o, true);
     while ((code = c->plan.source->reset_cb(c->plan.source)) == CTL_UNREACHABLE &&
@@ -379,9 +481,10 @@ move_all(struct copy *c)
     c->busy_ms = c->moved_ms = now_monotonic_ms();
     interrupt_catch();
     ctl_progress_begin(&c->progress, "migrate", PROGRESS_COUNT);
-    for (bool is_last = false; code == CTL_DONE && !is_last;) {
-        code = run_pass(c, &is_last);
-        while (code == CTL_UNREACHABLE && c->tries++ < TRIES_MAX && !interrupt_is_pending())
+    while (code == CTL_DONE && !c->is_last) {
+        code = run_pass(c);
+        while (code == CTL_UNREACHABLE && c->tries++ < TRIES_MAX && c->returns <= TRIES_MAX &&
+               !interrupt_is_pending())
             code = reconnect(c);
     }
     ctl_progress_end(&c->progress);
@@ -433,7 +536,6 @@ copy_run(const struct options *o, const struct copy_plan *plan)
     struct copy *c = mem_calloc(1, sizeof *c);
     c->o = o;
     c->plan = *plan;
-    c->batch.first_number = 1;
     enum ctl_exit code = count(c);
     if (code == CTL_DONE)
         code = require_queues(c);
@@ -441,6 +543,7 @@ copy_run(const struct options *o, const struct copy_plan *plan)
         report_print_plan(o, &c->chosen);
     else if (code == CTL_DONE)
         code = confirm_and_move(c);
+    forget_held(c);
     mem_free(c->chosen.items);
     migrate_queues_fini(&c->all);
     bytes_fini(&c->batch.data);

@@ -32,6 +32,8 @@ struct source_queue {
     uint64_t unacked;
     uint64_t unacked_since_ms; /* Since when `unacked` cannot be this tool's, or 0. */
     bool is_declared;
+    bool is_quorum;
+    bool refuses_get; /* True for a quorum queue with a single active consumer. */
 };
 
 enum consumer_state {
@@ -83,6 +85,10 @@ queue_row_cb(void *ctx, const char *name, const struct json_object *row)
     q->has_ttl |= rabbit_row_has_setting(row, "message-ttl");
     /* Only its own connection may declare an exclusive queue. */
     data->is_declared = !reply_bool(row, "exclusive");
+    data->is_quorum = slice_equal_text(reply_text(row, "type"), "quorum");
+    data->refuses_get =
+        data->is_quorum &&
+        slice_equal_text(rabbit_row_find(row, "arguments", "x-single-active-consumer"), "true");
     data->unacked = reply_u64(row, "messages_unacknowledged");
     data->unacked_since_ms = data->unacked == 0 ? 0 : data->unacked_since_ms ?: now_monotonic_ms();
 }
@@ -123,7 +129,8 @@ store_count_cb(struct migrate_queue *q, struct rabbit_count count)
         q->ready = q->rule == RULE_STREAM ? max_u64(q->ready, count.ready) : count.ready;
         return;
     }
-    const bool is_consumed = count.consumers > 0 && q->refused == 0;
+    const uint64_t held = q->refused + q->unsent;
+    const bool is_consumed = count.consumers > 0 && held == 0;
     const bool is_foreign =
         data->unacked_since_ms != 0 && now_monotonic_ms() > data->unacked_since_ms + 2 * STALE_MS;
     q->rule = count.state == RABBIT_EXCLUSIVE ? RULE_TEMPORARY
@@ -132,7 +139,7 @@ store_count_cb(struct migrate_queue *q, struct rabbit_count count)
     /* The first message is examined again only if it has left, because that uses up a delivery. */
     q->has_expiring_message &= count.ready > 0 && count.ready >= data->last_ready;
     data->last_ready = q->ready = count.ready;
-    q->pending = is_consumed || is_foreign ? excess_u64(data->unacked, q->refused) : 0;
+    q->pending = is_consumed || is_foreign ? excess_u64(data->unacked, held) : 0;
 }
 
 static bool
@@ -308,14 +315,14 @@ cancel(struct rabbit_source *s)
     return rabbit_link_send(&s->link, AMQP_BASIC_CANCEL_METHOD, &method);
 }
 
-/* Takes the first message of a queue that may be a delay queue. If it has a time to live, it returns to
- * its queue, and has_ttl is set. */
+/* Adds the first message of the queue to the batch, if there is one. Sets *ret_ready to the number of
+ * messages that were ready. */
 static enum ctl_exit
-probe(struct rabbit_source *s, struct migrate_batch *batch)
+get_first(struct rabbit_source *s, struct migrate_batch *batch, uint64_t *ret_ready)
 {
     amqp_basic_get_t get = {.queue = amqp_cstring_bytes(s->queue->name)};
     amqp_frame_t frame = {};
-    struct amqp091_properties p;
+    *ret_ready = 0;
     enum ctl_exit code = rabbit_link_send(&s->link, AMQP_BASIC_GET_METHOD, &get);
     while (code == CTL_DONE && rabbit_method_of(&frame) != AMQP_BASIC_GET_OK_METHOD) {
         if (rabbit_method_of(&frame) == AMQP_BASIC_GET_EMPTY_METHOD)
@@ -325,11 +332,39 @@ probe(struct rabbit_source *s, struct migrate_batch *batch)
     if (code != CTL_DONE)
         return code;
     const amqp_basic_get_ok_t ok = *(amqp_basic_get_ok_t *)frame.payload.method.decoded;
-    const size_t first = batch->count;
-    code = add_delivery(
+    *ret_ready = (uint64_t)ok.message_count + 1;
+    return add_delivery(
         s, (amqp_basic_deliver_t){{}, ok.delivery_tag, ok.redelivered, ok.exchange, ok.routing_key},
         batch);
-    if (code != CTL_DONE ||
+}
+
+/* RabbitMQ counts a quorum queue as empty if it has no leader or is slow to answer. basic.get fails or
+ * waits instead. */
+static enum ctl_exit
+verify_cb(struct migrate_source *source, struct migrate_queues *queues)
+{
+    struct rabbit_source *s = (struct rabbit_source *)source;
+    enum ctl_exit code = CTL_DONE;
+    for (size_t i = 0; code == CTL_DONE && i < queues->count; i++) {
+        struct migrate_queue *q = s->queue = queues->items[i];
+        if (is_declared(q) && data_of(q)->is_quorum && !data_of(q)->refuses_get &&
+            q->rule == RULE_COPY && q->ready + q->pending + q->refused + q->unsent == 0)
+            code = get_first(s, &s->early, &q->ready);
+        migrate_batch_clear(&s->early);
+    }
+    return code;
+}
+
+/* Takes the first message of a queue that may be a delay queue. If it has a time to live, it returns to
+ * its queue, and has_expiring_message is set. */
+static enum ctl_exit
+probe(struct rabbit_source *s, struct migrate_batch *batch)
+{
+    const size_t first = batch->count;
+    struct amqp091_properties p;
+    uint64_t ready;
+    const enum ctl_exit code = get_first(s, batch, &ready);
+    if (code != CTL_DONE || ready == 0 ||
         !amqp091_properties_read(migrate_batch_message(batch, first).properties, &p) ||
         p.values[AMQP091_PROPERTY_EXPIRATION].data == NULL)
         return code;
@@ -337,7 +372,7 @@ probe(struct rabbit_source *s, struct migrate_batch *batch)
     s->queue->has_expiring_message = true;
     data_of(s->queue)->last_ready--; /* The next count may be earlier than its return. */
     return rabbit_link_send(&s->link, AMQP_BASIC_REJECT_METHOD,
-                            &(amqp_basic_reject_t){ok.delivery_tag, .requeue = 1});
+                            &(amqp_basic_reject_t){s->last_tag, .requeue = 1});
 }
 
 static bool
@@ -404,7 +439,7 @@ receive_cb(struct migrate_source *source,
     bool is_empty = false;
     s->queue = q;
     migrate_batch_take(batch, &s->early);
-    if (is_new && wanted > 0 && migrate_queue_may_delay(q))
+    if (is_new && wanted > 0 && migrate_queue_may_delay(q) && !data_of(q)->refuses_get)
         code = probe(s, batch);
     is_empty = q->has_expiring_message && migrate_queue_may_delay(q);
     if (code == CTL_DONE && is_new && !is_empty && batch->count < end)
@@ -483,13 +518,15 @@ rabbit_source_open(const struct options *o,
     s->link = (struct rabbit_link){.o = o, .broker = b};
     s->source = (struct migrate_source){.list_cb = list_cb,
                                         .count_cb = count_cb,
+                                        .verify_cb = verify_cb,
                                         .receive_cb = receive_cb,
                                         .settle_cb = settle_cb,
                                         .keep_alive_cb = keep_alive_cb,
                                         .reset_cb = reset_cb,
                                         .put_clients_cb = put_clients_cb,
                                         .close_cb = close_cb,
-                                        .has_exact_counts = true};
+                                        .has_exact_counts = true,
+                                        .can_park = true};
     const enum ctl_exit code = rabbit_link_open(&s->link);
     if (code == CTL_DONE)
         *ret_source = &s->source;

@@ -27,6 +27,7 @@ struct target_queue {
     uint64_t max_bytes;
     uint64_t ready;
     uint64_t listed_bytes; /* The size of its ready messages according to the management API. */
+    bool has_size;         /* False if the management API reports no size. */
     uint64_t sent_bytes;   /* What this target has sent, and that size may lack. */
     uint64_t sent_ms;
     uint64_t bound_epoch; /* The connection that has bound its exchange, or 0. */
@@ -86,6 +87,7 @@ queue_row_cb(void *ctx, const char *name, const struct json_object *row)
     data->max_messages = min_u64(data->max_messages, rabbit_row_limit(row, "max-length"));
     data->max_bytes = min_u64(data->max_bytes, rabbit_row_limit(row, "max-length-bytes"));
     data->listed_bytes = max_u64(data->listed_bytes, reply_u64(row, "message_bytes_ready"));
+    data->has_size |= json_find(row, "message_bytes_ready") != NULL;
 }
 
 static enum ctl_exit
@@ -98,6 +100,7 @@ list_if_due(struct rabbit_target *t)
         struct target_queue *data = t->listed.items[i]->target_data;
         data->max_messages = data->max_bytes = UINT64_MAX;
         data->listed_bytes = 0;
+        data->has_size = false;
     }
     enum ctl_exit code = rabbit_queues_read(l->o, l->broker, queue_row_cb, t);
     t->listed_ms = code == CTL_DONE ? now_monotonic_ms() : 0;
@@ -129,6 +132,8 @@ count(struct rabbit_target *t, struct migrate_queues *queues)
             data->sent_bytes = 0;
         if (data->ready == 0)
             data->listed_bytes = 0;
+        else if (!data->has_size && data->max_bytes != UINT64_MAX)
+            data->listed_bytes = data->max_bytes; /* Only an empty queue is known to have space. */
         q->capacity = excess_u64(data->max_messages, data->ready);
     }
     return code;
@@ -306,6 +311,7 @@ send_cb(struct migrate_target *target, struct migrate_batch *batch)
             if (batch->items[at].outcome == ITEM_UNSENT) {
                 (void)snprintf(batch->waits_for, sizeof batch->waits_for,
                                "the queue '%s': it is full", item->queue->name);
+                batch->full = item->queue;
                 return CTL_DONE;
             }
     }

@@ -155,7 +155,6 @@ migrate_batch_take(struct migrate_batch *batch, struct migrate_batch *from)
 void
 migrate_batch_clear(struct migrate_batch *batch)
 {
-    batch->first_number += batch->count;
     batch->count = 0;
     bytes_clear(&batch->data);
 }

@@ -2,7 +2,7 @@
  *
  * For each queue that has messages, the loop calls the source's receive_cb, which adds some to a
  * batch. The target's send_cb stores the batch, and then the source's settle_cb acknowledges it. A
- * batch can have messages of several queues. Only one batch exists at a time.
+ * batch can have messages of several queues. Only one batch is filled at a time.
  *
  * A callback prints its error with ctl_fail(), and returns the exit code. CTL_UNREACHABLE from a
  * source makes the loop discard the batch and call reset_cb. Any other failure ends the command. */
@@ -49,7 +49,8 @@ struct migrate_queue {
     /* Set by the loop: */
     uint64_t moved;
     uint64_t redelivered;
-    uint64_t unsent; /* The received messages whose wait a signal has ended. */
+    uint64_t unsent; /* The received messages that are parked, or whose wait a signal has ended. */
+    struct migrate_batch *parked; /* NULL or the received messages that wait for space. */
     uint64_t
         refused; /* The messages that stay at the source, because the target cannot store them. */
 };
@@ -63,12 +64,14 @@ enum item_outcome {
     ITEM_UNSENT,
     ITEM_STORED,  /* The target has stored the message durably. */
     ITEM_REFUSED, /* The target will never accept the message. */
+    ITEM_PARKED,  /* The message has moved to its queue's `parked`, with which it is settled. */
 };
 
 struct migrate_item {
     struct migrate_queue *queue;
-    size_t offset; /* The position of the message in migrate_batch.data. */
-    uint64_t tag;  /* The source's own number for the message. */
+    size_t offset;   /* The position of the message in migrate_batch.data. */
+    uint64_t tag;    /* The source's own number for the message. */
+    uint64_t number; /* The loop's number for it, which is the same in each try to store it. */
     uint64_t body_bytes;
     bool is_redelivered;
     enum item_outcome outcome;
@@ -77,9 +80,9 @@ struct migrate_item {
 struct migrate_batch {
     struct migrate_item items[MIGRATE_UNACKED_MAX];
     size_t count;
-    uint64_t first_number; /* The number of the first item among those of all batches. */
-    struct bytes data;     /* The encoded messages, in the order of `items`. */
-    char waits_for[512];   /* Why send_cb has left messages unsent, as a phrase for the user. */
+    struct bytes data;   /* The encoded messages, in the order of `items`. */
+    char waits_for[512]; /* Why send_cb has left messages unsent, as a phrase for the user. */
+    struct migrate_queue *full; /* Set with waits_for if the cause affects only this queue. */
 };
 
 /* An implementation embeds this struct as its first member. */
@@ -89,6 +92,9 @@ struct migrate_source {
     /* Updates `ready`, `pending` and `rule` of each queue, and receives nothing. The counts omit the
      * messages that this source holds. */
     enum ctl_exit (*count_cb)(struct migrate_source *s, struct migrate_queues *queues);
+    /* Corrects a `ready` of 0 that the broker has only assumed, or fails. It follows the last count,
+     * because it may receive a message. May be NULL. */
+    enum ctl_exit (*verify_cb)(struct migrate_source *s, struct migrate_queues *queues);
     /* Adds about `wanted` messages of q to the batch, but never more than the batch takes. It
      * waits only briefly. Sets *ret_has_more if the source has sent or may have further ones, and is
      * then called again for q. If `wanted` is 0, it adds only messages that are already on their way. */
@@ -110,6 +116,7 @@ struct migrate_source {
     void (*close_cb)(struct migrate_source *s);
     /* If false, receive_cb is also called for more than `ready` messages, and for empty queues. */
     bool has_exact_counts;
+    bool can_park; /* True if settle_cb leaves items with ITEM_PARKED unacknowledged and hidden. */
 };
 
 /* An implementation embeds this struct as its first member. */
