@@ -190,6 +190,7 @@ describe("the console", () => {
     await tab.sees("After 20 failures in WebSocket consumers, or a rejection, a message stays");
     await tab.examine("queue");
     await tab.click("Waiting 15");
+    await tab.sees("Published Key Body"); // The dead letters have a next page too.
     await tab.click("Next page");
     await tab.sees("reader17@");
     await tab.fill({ "Id, key": "reader9@" });
