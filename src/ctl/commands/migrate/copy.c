@@ -318,6 +318,8 @@ retry_parked(struct copy *c, struct migrate_queue *q)
     q->unsent = 0;
     for (size_t i = 0; i < batch->count; i++)
         park(batch, i);
+    if (q->unsent < batch->count)
+        c->moved_ms = now_monotonic_ms();
     if (q->parked != NULL)
         memcpy(q->parked->waits_for, batch->waits_for, sizeof batch->waits_for);
     code = settle(c, batch, code);
