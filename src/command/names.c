@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #define TARGET_SETTING "dead-letter-queue="
+#define ORIGIN_TERM    "origin="
 
 struct placing {
     struct options *o;
@@ -29,6 +30,18 @@ store(struct slice host, struct slice name, bool is_topic, bool is_new, char *ou
                : virtual_host_store_name(host, name, is_topic, out);
 }
 
+/* Returns `size` bytes of o->lists, or NULL on an error. */
+static char *
+reserve(struct placing *p, size_t size)
+{
+    if (size > sizeof p->o->lists - p->o->lists_used) {
+        (void)options_fail(p->error, "the names and repeated options are too long");
+        return NULL;
+    }
+    p->o->lists_used += size;
+    return p->o->lists + p->o->lists_used - size;
+}
+
 /* Returns a copy of the word in which the name after the first `offset` bytes is replaced, or NULL
  * on an error. */
 static char *
@@ -48,14 +61,11 @@ place(struct placing *p, const char *word, size_t offset, enum parameter_names n
     }
     if (!name_is_topic(name))
         stored = name_plain(stored);
-    char *copy = p->o->lists + p->o->lists_used;
     const size_t size = offset + stored.size + 1;
-    if (size > sizeof p->o->lists - p->o->lists_used) {
-        (void)options_fail(p->error, "the names and repeated options are too long");
+    char *copy = reserve(p, size);
+    if (copy == NULL)
         return NULL;
-    }
     (void)snprintf(copy, size, "%.*s%s", (int)offset, word, (const char *)stored.data);
-    p->o->lists_used += size;
     p->has_name = true;
     return copy;
 }
@@ -99,6 +109,34 @@ place_arguments(struct placing *p, const struct command_def *c, size_t count, ch
     return true;
 }
 
+/* Replaces the queue in the term origin= of --filter. */
+static bool
+place_origin(struct placing *p)
+{
+    const char *filter = p->o->filter;
+    const char *origin = option_find_term(filter, ORIGIN_TERM);
+    const char *text = option_filter_text(filter);
+    if (origin == NULL || (text != NULL && text < origin))
+        return true;
+    const char *rest = origin + option_term_size(origin);
+    char *term = reserve(p, (size_t)(rest - origin) + 1);
+    if (term == NULL)
+        return false;
+    (void)option_read_term(origin, term);
+    if (strcmp(term, ORIGIN_TERM "*") == 0)
+        return true;
+    term = place(p, term, strlen(ORIGIN_TERM), NAMES_QUEUE, false);
+    if (term == NULL)
+        return false;
+    const size_t size = (size_t)(origin - filter) + strlen(term) + strlen(rest) + 1;
+    char *copy = reserve(p, size);
+    if (copy == NULL)
+        return false;
+    (void)snprintf(copy, size, "%.*s%s%s", (int)(origin - filter), filter, term, rest);
+    p->o->filter = copy;
+    return true;
+}
+
 bool
 command_place_names(const struct command_def *c,
                     enum option_scope program,
@@ -115,7 +153,8 @@ command_place_names(const struct command_def *c,
     if (!place_options(&p, c, program) || !place_arguments(&p, c, count, args))
         return false;
     /* The command would otherwise use a default queue, which can be in another host. */
-    return p.has_name || command_lists_option(c, OPTION_VHOST) ||
-           options_fail(ret_error,
-                        "with --vhost, this command requires the name of a queue or topic");
+    if (!p.has_name && !command_lists_option(c, OPTION_VHOST))
+        return options_fail(ret_error,
+                            "with --vhost, this command requires the name of a queue or topic");
+    return place_origin(&p);
 }

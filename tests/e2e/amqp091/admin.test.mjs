@@ -1063,6 +1063,16 @@ test("a forged x-death, another virtual host or a narrow key returns no message 
   await Promise.all([home.purgeQueue("dead"), other.purgeQueue("w")]);
 });
 
+test("--vhost applies to the origin in a filter", async () => {
+  const ch = await declareOrigins("home", "w");
+  await fail(ch, "w", "rejected");
+  const found = (filter) => ctl("msg", "search", "dead", "--vhost", "home", "--filter", filter).messages.length;
+  const filters = ["origin=w", "origin=home~w", "origin=*", "reason=nack,origin=w,match=rejected", "origin=w,match=no"];
+  assert.deepEqual(filters.map(found), [1, 1, 1, 1, 0]);
+  assert.equal(ctl("dlq", "redrive", "dead", "--vhost", "home", "--all", "--filter", "origin=w").redriven, 1);
+  assert.equal(addressOf(await get(ch, "w")), "rejected jobs w.run");
+});
+
 test("a redrive does not choose among several destinations, even if all but one are empty", async () => {
   const ch = await declareOrigins("/", "w");
   await ch.purgeQueue("dead");
