@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { EXIT } from "../lib/ctl.mjs";
 import { until } from "../lib/harness.mjs";
 import { drain, fill, numbers, resultOf } from "../lib/migration.mjs";
-import { Host, countOf, old, useClusters } from "./migration.mjs";
+import { Host, countOf, useClusters } from "./migration.mjs";
 import { consume, get, publish } from "./support.mjs";
 
 const PROPERTIES = {
@@ -167,5 +167,9 @@ test("migrate to keeps the routing key, respects a length limit, and counts what
   assert.deepEqual([fields.routingKey, properties.messageId, properties.headers], ["other", "m-1", PROPERTIES.headers]);
   assert.deepEqual(await drain(host.from, "jobs"), numbers(1500));
   assert.equal(await countOf(host.from, "other"), 0);
-  assert.doesNotMatch(JSON.stringify(old.ctl(1, "exchange", "list")), /holdfast\.migrate/);
+
+  // Celery retries a job by publishing it to the exchange and the routing key of its delivery.
+  await publish(host.from, fields.exchange, fields.routingKey, "retry");
+  assert.deepEqual(await drain(host.from, "jobs"), ["retry"]);
+  await host.from.assertExchange(fields.exchange, "fanout", { durable: true, autoDelete: true });
 });

@@ -93,7 +93,10 @@ test("migrate moves messages from RabbitMQ and back", async (t) => {
         assert.deepEqual([String(content), properties.userId], [body, undefined]);
       }
       assert.equal((await resultOf(run, EXIT.refused)).row.limited.refused, 1);
-      assert.doesNotMatch(await (await api("GET", "exchanges")).text(), /holdfast\.migrate/);
+      const hasExchange = async () => (await (await api("GET", "exchanges")).text()).includes("migrate.limited");
+      assert.ok(await hasExchange());
+      await rabbit.deleteQueue("limited");
+      await until(async () => !(await hasExchange()));
     },
   );
 

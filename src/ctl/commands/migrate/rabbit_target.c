@@ -1,8 +1,9 @@
 /* Publishes the messages of the copy loop to a RabbitMQ virtual host, with confirms.
  *
- * Each queue gets a temporary fanout exchange, so that a message keeps its routing key and reaches only
- * that queue. A queue at its length limit may drop its oldest messages, so the target sends no more
- * than the limit leaves space for. */
+ * Each queue gets a fanout exchange, so that a message keeps its routing key and reaches only that
+ * queue. The exchange lasts as long as the queue, because a worker such as Celery's publishes a
+ * retry to the exchange of the delivery. A queue at its length limit may drop its oldest messages,
+ * so the target sends no more than the limit leaves space for. */
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/minmax.h"
@@ -161,8 +162,11 @@ exchange_of(const char *queue, char buffer[FOREIGN_TEXT_BYTES])
 static enum ctl_exit
 bind_exchange(struct rabbit_target *t, const char *queue, amqp_bytes_t exchange)
 {
-    amqp_exchange_declare_t declare = {
-        .exchange = exchange, .type = amqp_cstring_bytes("fanout"), .auto_delete = 1, .nowait = 1};
+    amqp_exchange_declare_t declare = {.exchange = exchange,
+                                       .type = amqp_cstring_bytes("fanout"),
+                                       .durable = 1,
+                                       .auto_delete = 1,
+                                       .nowait = 1};
     amqp_queue_bind_t binding = {.queue = amqp_cstring_bytes(queue), .exchange = exchange};
     enum ctl_exit code = rabbit_link_send(&t->link, AMQP_EXCHANGE_DECLARE_METHOD, &declare);
     if (code == CTL_DONE)
@@ -329,15 +333,6 @@ static void
 close_cb(struct migrate_target *target)
 {
     struct rabbit_target *t = (struct rabbit_target *)target;
-    char buffer[FOREIGN_TEXT_BYTES];
-    enum ctl_exit code = t->link.connection != NULL ? CTL_DONE : CTL_UNREACHABLE;
-    for (size_t i = 0; code == CTL_DONE && i < t->listed.count; i++) {
-        const struct migrate_queue *q = t->listed.items[i];
-        amqp_exchange_delete_t delete = {.exchange = exchange_of(q->name, buffer)};
-        if (((const struct target_queue *)q->target_data)->bound_epoch != 0)
-            code = rabbit_link_call(&t->link, AMQP_EXCHANGE_DELETE_METHOD, &delete,
-                                    AMQP_EXCHANGE_DELETE_OK_METHOD);
-    }
     rabbit_link_close(&t->link);
     migrate_queues_fini(&t->listed);
     mem_free(t);
