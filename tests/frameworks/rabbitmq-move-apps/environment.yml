@@ -1,0 +1,4 @@
+channels:
+  - conda-forge
+dependencies:
+  - rabbitmq-server=4.2
