@@ -188,7 +188,7 @@ restore_client(struct broker *b, const struct reattach *a, enum end_reason *ret_
     /* A copy-mode subscriber has missed any message that this leader broadcast before
      * the subscriber was reattached. The only way to report that is to close its
      * connection. */
-    bool has_missed = s->role == ROLE_SUBSCRIBER && s->type == QUEUE_COPY && lq->clients.has_copied;
+    bool has_missed = s->role == ROLE_SUBSCRIBER && s->type == QUEUE_COPY && lq->has_copied;
     *ret_reason = END_LOST;
     if (has_missed || (has_session(s) && consumer == NULL) ||
         client_find(b, a->rpc.origin, a->rpc.conn) != NULL)

@@ -21,8 +21,6 @@ struct client_queue {
     uint32_t open_count;   /* The number of logged-in clients, which max-tasks limits. */
     uint32_t unresponsive; /* The number of clients with is_unresponsive. */
     uint32_t logged_in[QUEUE_TYPE_COUNT][ROLE_COUNT];
-    /* True if a copy-mode message was published since this node became the leader. */
-    bool has_copied;
 };
 
 /* Returns the client with this id, or NULL. Ids are unique only within a node, so

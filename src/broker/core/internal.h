@@ -1,4 +1,5 @@
-/* Defines the structures that are private to src/broker.
+/* Defines the leader's structures. Besides src/broker, the admin commands, the diagnostics and a few
+ * other parts of a node use them on the core thread.
  *
  *   struct broker ─┬─ clients by id ────── struct client
  *                  │                             │ consumer (subscribers only)
@@ -136,6 +137,8 @@ struct leader_queue {
     struct {
         uint8_t dead, missed, expired;
     } bursts;
+    /* True if a copy-mode message was published since this node became the leader. */
+    bool has_copied;
     struct searches *searches; /* NULL until the queue has a selective consumer. */
     struct outage *outage;     /* See broker/delivery/outage.h. Usually NULL. */
     struct throttle *throttle; /* The token buckets (broker/delivery/throttle.h), or NULL. */

@@ -43,7 +43,7 @@ copy_publish(struct broker *b, struct leader_queue *lq, struct publish_fields *p
         client_deliver(b, c, delivery_new(c, publish->body, f), BATCH_NONE);
         count++;
     }
-    lq->clients.has_copied = true;
+    lq->has_copied = true;
     lq->queue->totals.copy_received++;
     lq->queue->totals.copy_delivered += count;
     return count;
