@@ -132,13 +132,17 @@ struct leader_queue {
     struct admitted admitted;
     struct rejection rejection;
 
-    /* These modules need only one member. */
+    /* These modules need only one member, or have a small one that shares a word with others. */
     /* The length of the current burst of each kind of notification (broker/core/audit.h). */
     struct {
         uint8_t dead, missed, expired;
     } bursts;
     /* True if a copy-mode message was published since this node became the leader. */
     bool has_copied;
+    bool had_messages; /* True if the queue had messages when it became idle. */
+    /* The size in MiB, rounded up, of the messages beyond a length limit that trimming has yet to
+     * drop. Those that stay for a congested consumer do not count. */
+    uint16_t surplus_mib;
     struct searches *searches; /* NULL until the queue has a selective consumer. */
     struct outage *outage;     /* See broker/delivery/outage.h. Usually NULL. */
     struct throttle *throttle; /* The token buckets (broker/delivery/throttle.h), or NULL. */

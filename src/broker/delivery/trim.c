@@ -419,7 +419,7 @@ trim(struct broker *b, struct leader_queue *lq, bool is_complete)
     struct queue *q = lq->queue;
     struct pass p = {.b = b, .lq = lq, .q = q, .now_ms = b->clock.time_ms, .next_ms = UINT64_MAX};
     uint64_t dead = q->counts.dead;
-    lq->trim.surplus_mib = 0;
+    lq->surplus_mib = 0;
     lq->pager.is_trimming = false;
     if (queue_is_frozen(q)) {
         repeat_at(&p, p.now_ms + CHECK_MS);
@@ -428,7 +428,7 @@ trim(struct broker *b, struct leader_queue *lq, bool is_complete)
         if (queue_has_ttl(q))
             expire_heads(&p);
         if (may_have_surplus(q))
-            lq->trim.surplus_mib = (uint16_t)min_u64(
+            lq->surplus_mib = (uint16_t)min_u64(
                 (drop_surplus(&p, is_complete) + (1u << 20) - 1) >> 20, UINT16_MAX);
         /* This charge comes last, because it must not use up the turn of the removals. */
         work_charge(b, WORK_VISIT_STEPS * q->segments.count);
@@ -458,7 +458,7 @@ trim_is_behind(const struct leader_queue *lq, uint64_t at_ms)
 {
     const struct queue *q = lq->queue;
     if (!queue_has_ttl(q))
-        return lq->trim.surplus_mib > 0;
+        return lq->surplus_mib > 0;
     for (const struct message *m = waiting_first(q); m != NULL;
          m = waiting_first_of(q, m->fields.priority + 1))
         if (head_end_ms(m) <= at_ms)
@@ -466,13 +466,13 @@ trim_is_behind(const struct leader_queue *lq, uint64_t at_ms)
     SEGMENT_FOREACH (g, q)
         if (g->stream.kind != BACKLOG_DEAD && pager_front_end_ms(q, g) <= at_ms)
             return true;
-    return lq->trim.surplus_mib > 0;
+    return lq->surplus_mib > 0;
 }
 
 bool
 trim_is_pending(const struct leader_queue *lq)
 {
-    return lq->trim.surplus_mib > 0 || lq->pager.is_trimming;
+    return lq->surplus_mib > 0 || lq->pager.is_trimming;
 }
 
 /* --- Dispatch --- */
@@ -511,8 +511,8 @@ trim_begin(struct broker *b, struct leader_queue *lq)
     if (lq->trim.offered.ready_ms ==
         0) /* After a change of settings, only a dispatch ends the offer. */
         end_offer(b, lq);
-    lq->trim.surplus_mib = may_have_surplus(q); /* The first pass measures it. */
-    if (lq->trim.surplus_mib > 0 || (queue_has_ttl(q) && waiting_length(q).messages > 0))
+    lq->surplus_mib = may_have_surplus(q); /* The first pass measures it. */
+    if (lq->surplus_mib > 0 || (queue_has_ttl(q) && waiting_length(q).messages > 0))
         timer_advance(b, queue_timer(lq, TIMER_TRIM), 0);
 }
 

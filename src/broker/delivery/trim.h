@@ -43,9 +43,6 @@ trim_has_length_limit(const struct queue *q)
 struct trim_queue {
     /* The time and the queue's next_order at the end of the last dispatch, for trim_spares(). */
     struct waiting_place offered;
-    /* The size in MiB, rounded up, of the messages beyond a length limit that trimming has yet to
-     * drop. Those that stay for a congested consumer do not count. */
-    uint16_t surplus_mib;
 };
 
 /* Returns 0 if a queue with these settings can keep a message that no consumer takes at once, and

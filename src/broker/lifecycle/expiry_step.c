@@ -323,7 +323,7 @@ void
 expiry_suspend(struct broker *b, struct leader_queue *lq)
 {
     uint64_t at_ms = deadline_ms(lq);
-    lq->expiry.had_messages = lq->queue->counts.messages > 0;
+    lq->had_messages = lq->queue->counts.messages > 0;
     lq->expiry.skipped_ms = b->queues.skipped_ms;
     if (at_ms == UINT64_MAX)
         timer_cancel(b, &lq->timers[TIMER_EXPIRY]);
@@ -334,9 +334,8 @@ expiry_suspend(struct broker *b, struct leader_queue *lq)
 void
 expiry_resume(struct broker *b, struct leader_queue *lq)
 {
-    lq->used_ms = lq->expiry.had_messages
-                      ? b->clock.time_ms
-                      : lq->used_ms + b->queues.skipped_ms - lq->expiry.skipped_ms;
+    lq->used_ms = lq->had_messages ? b->clock.time_ms
+                                   : lq->used_ms + b->queues.skipped_ms - lq->expiry.skipped_ms;
     timer_advance(b, &lq->timers[TIMER_EXPIRY], periodic_ms(b, lq, 0));
 }
 

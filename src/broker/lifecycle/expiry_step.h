@@ -19,7 +19,6 @@ struct expiry_queue {
     struct uuid dead_seen;
     /* The last message id that the scan for expired TTLs has examined. */
     struct uuid ttl_seen;
-    bool had_messages; /* True if the queue had messages when it became idle. */
 };
 
 /* Schedules the queue's first periodic expiry step. */

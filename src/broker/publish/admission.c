@@ -164,7 +164,7 @@ admission_check_queue(const struct broker *b,
     uint64_t bytes = memory_queue_used_bytes(q) - replaced.resident_bytes +
                      lq->clients.presettled_bytes + lq->admitted.memory_bytes + cost_bytes;
     if (code == FAILURE_NONE &&
-        (bytes > memory_queue_max_bytes(b, q) || lq->trim.surplus_mib > SURPLUS_MAX_MIB))
+        (bytes > memory_queue_max_bytes(b, q) || lq->surplus_mib > SURPLUS_MAX_MIB))
         code = FAILURE_QUEUE_MEMORY;
     return result_of(code);
 }
