@@ -29,7 +29,7 @@ test("the description has every command and option of the node", async () => {
     const [noun, verb] = usage.split(" ");
     // Backups, restores, moves, failovers and definitions use /v1/control, and the management API has its own paths.
     if (
-      ["backup", "import", "definitions", "management"].includes(noun) ||
+      ["backup", "import", "migrate", "definitions", "management"].includes(noun) ||
       ["queue fence", "key export", "key import", "cluster takeover"].includes(`${noun} ${verb}`)
     )
       continue;

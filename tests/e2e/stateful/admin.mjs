@@ -17,6 +17,8 @@ const STREAM_COMMANDS = [
   "import begin",
   "import write",
   "import finish",
+  "migrate check",
+  "migrate write",
   "queue fence",
   "key export",
   "key import",
