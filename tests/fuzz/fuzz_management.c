@@ -41,6 +41,7 @@ WRAP(replica_accepts_commands);
 WRAP(replica_batch_status);
 WRAP(replica_broker);
 WRAP(replica_get_status);
+WRAP(replica_history_id);
 WRAP(replica_is_transferring);
 WRAP(replica_lead_count);
 WRAP(replica_state);
@@ -96,6 +97,12 @@ void
 __wrap_replica_get_status(const struct replica *r, struct replica_status *ret_status)
 {
     *ret_status = (struct replica_status){.log.leader = 1, .is_serving = true};
+}
+
+struct history_id
+__wrap_replica_history_id(const struct replica *r)
+{
+    return (struct history_id){.founding = 1};
 }
 
 bool

@@ -38,4 +38,4 @@ tests_fuzz_fuzz_management_LDADD = $(FUZZ_LIBS) $(SERVER_LIBS)
 tests_fuzz_fuzz_management_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_LDFLAGS) \
 	-Wl,--wrap=control_dispatcher,--wrap=diagnostics_monitor,--wrap=node_members,--wrap=node_next_connection \
 	-Wl,--wrap=replica_accepts_commands,--wrap=replica_batch_status,--wrap=replica_broker,--wrap=replica_get_status \
-	-Wl,--wrap=replica_is_transferring,--wrap=replica_lead_count,--wrap=replica_state
+	-Wl,--wrap=replica_history_id,--wrap=replica_is_transferring,--wrap=replica_lead_count,--wrap=replica_state
