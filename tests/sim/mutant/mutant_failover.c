@@ -120,7 +120,7 @@ __wrap_broker_reattach(struct broker *b, struct reattach *attach)
         attach->state.consumer_kind = CONSUMER_WEBSOCKET_BASE;
     const struct queue *q = state_queue(b->state, attach->state.login_token.queue);
     if (q != NULL && mutant_breaks(BROKEN_MISSED))
-        leader_queue_use(q)->clients.has_copied = false;
+        leader_queue_use(q)->has_copied = false;
     windows_mutate(&attach->state);
     __real_broker_reattach(b, attach);
 }
