@@ -280,7 +280,10 @@ async function operateThrough(node, leader) {
   const bystander = await cluster.admin({ node: node.id - 1 });
   const parts = [
     ...Object.entries(PROTOCOLS).map(([name, run]) => [name, () => run({ cluster, node, api })]),
-    ...Object.entries(ADMIN_TOUR).map(([name, run]) => [`admin commands for ${name}`, () => run(api)]),
+    ...Object.entries(ADMIN_TOUR).map(([name, run]) => [
+      `admin commands for ${name}`,
+      () => run(api, { isMixed: true }),
+    ]),
     ["another client", async () => assert.equal((await bystander.ask({ cmd: "getcfg" })).status, "Success.")],
   ];
   const errors = [];

@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { until } from "./harness.mjs";
 
-/** The parts of the tour by title. Each takes an Api. */
+/** The parts of the tour by title. Each takes an Api. `isMixed` omits the commands that a released build lacks. */
 export const ADMIN_TOUR = {
-  async "queues, messages and sessions"(api) {
+  async "queues, messages and sessions"(api, { isMixed } = {}) {
     const queue = "demo";
     await api.ok("queue/create", { name: "other", tier: "dev", settings: { "max-messages": 100 } });
     await api.ok("queue/declare", {
@@ -29,7 +29,7 @@ export const ADMIN_TOUR = {
     await api.ok("msg/outcomes", { queue });
     await api.ok("msg/inspect", { id });
     await api.ok("msg/search", { queue, state: "dead" });
-    await api.ok("msg/find", { text: id });
+    if (!isMixed) await api.ok("msg/find", { text: id });
     assert.equal((await api.ok("dlq/groups", { queue })).top.length, 1);
     await api.ok("dlq/redrive", { queue, id });
     await api.addDeadLetter(queue);
@@ -81,7 +81,7 @@ export const ADMIN_TOUR = {
     await api.ok("queue/delete", { name });
   },
 
-  async "topics, replays and archives"(api) {
+  async "topics, replays and archives"(api, { isMixed } = {}) {
     await api.ok("topic/create", { name: "news" });
     await api.ok("topic/set", { name: "news", settings: { "archive-days": 2 } });
     await api.ok("topic/tag", { name: "news", tags: { team: "a" } });
@@ -124,8 +124,8 @@ export const ADMIN_TOUR = {
     await api.ok("exchange/create", { name: "events", type: "topic" });
     await api.ok("binding/create", binding);
     for (const name of ["exchange/list", "binding/list"]) await api.ok(name);
-    await api.ok("binding/match", { source: "events", "routing-key": "a" });
-    await api.ok("queue/names", { names: "search" });
+    if (!isMixed) await api.ok("binding/match", { source: "events", "routing-key": "a" });
+    if (!isMixed) await api.ok("queue/names", { names: "search" });
     await api.ok("exchange/show", { name: "events" });
     await api.ok("binding/delete", binding);
     await api.ok("exchange/delete", { name: "events" });
