@@ -772,7 +772,7 @@ test("no rejected or copy-mode message was stored", async () => {
 
 // --- Connection limit and password guessing ---
 
-// These tests use a separate cluster, whose password cache is empty when the guessing begins.
+// These tests use a separate cluster, which has counted no failed logins when the guessing begins.
 let small;
 before(
   async () => {
@@ -814,21 +814,18 @@ test("100 connections that guess passwords do not block other logins", { timeout
     { urls: [url], ca: small.info.ca, usernames: [username, "nobody"], connections: 100, localAddress: "127.0.0.1" },
     async () => {
       await sleep(3000); // Wait until all attackers are waiting for replies.
-      const took = {
-        "known already, from the attackers' address": await timed("publisher", {
-          family: 4,
-          localAddress: "127.0.0.1",
-        }),
-        "new, from another address": await timed(
-          "subscriber",
-          { family: 4, localAddress: "127.0.0.2" },
-          { capacity: 1 },
-        ),
-        "another new one": await timed("admin", { family: 4, localAddress: "127.0.0.3" }),
-      };
-      // The replies to the attackers are delayed by 2 s. A valid login must not wait behind them.
-      for (const [who, ms] of Object.entries(took))
-        assert.ok(ms < Math.max(2000, 20 * calm), `${who}: ${ms} ms, and ${calm} without an attack`);
+      // The replies to the attackers are delayed by 2 s. A valid login must not wait behind them. The median ignores
+      // a single pause of the machine.
+      for (const [role, localAddress, more] of [
+        ["publisher", "127.0.0.1"],
+        ["subscriber", "127.0.0.2", { capacity: 1 }],
+        ["admin", "127.0.0.3"],
+      ]) {
+        const took = [];
+        for (let i = 0; i < 5; i++) took.push(await timed(role, { family: 4, localAddress }, more));
+        const median = took.toSorted((a, b) => a - b)[2];
+        assert.ok(median < 2000, `${role} from ${localAddress}: ${took} ms, and ${calm} without an attack`);
+      }
     },
   );
   assert.deepEqual(Object.keys(counts), ["107"]);
