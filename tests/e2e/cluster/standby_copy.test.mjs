@@ -3,14 +3,14 @@ import assert from "node:assert/strict";
 import { existsSync, readdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { Client, until } from "../lib/harness.mjs";
+import { Client, sleep, until } from "../lib/harness.mjs";
 import { scrape, value } from "../lib/monitoring.mjs";
 import { Sites } from "../lib/sites.mjs";
 import { holdfastctl } from "../lib/subscriptions.mjs";
 
 const SLOW = { timeout: 180000 };
 const FIRST_MESSAGES = 50;
-let s, cutMs;
+let s, cutMs, behindMs;
 
 const own = () => s.json(4, "cluster status");
 const seen = async (id) => (await s.json(id, "status")).nodes.find((node) => node.id === 4);
@@ -61,10 +61,13 @@ test("a standby that restarts without a leader knows that it is complete", SLOW,
 test("the lag includes the whole outage, also for a leader that has started since", SLOW, async () => {
   await s.cluster.command("stop", "4");
   await publish(1, 10);
+  // The standby reports even over the cut link, and lacked nothing until this message.
+  behindMs = Date.now();
+  await sleep(2000);
   const id = ((await s.leader()) % 3) + 1;
+  const outageMs = Date.now() - behindMs;
   await restart(id);
   await until(async () => (await s.leader()) === id || !(await s.ctl(id, `cluster step-down --to ${id}`)));
-  const outageMs = Date.now() - cutMs;
   const node = await until(() => seen(id));
   assert.ok(node.standby_lag_ms >= outageMs && node.complete_as_of_ms < cutMs, JSON.stringify({ node, outageMs }));
   assert.ok(!(await s.json(id, "problems")).problems.some(({ kind }) => kind === "node-down"));
@@ -74,8 +77,8 @@ test("the lag includes the whole outage after all voters were down together", SL
   const { complete_as_of_ms: asOfMs } = await seen(1);
   await until(() => [1, 2, 3].every((id) => statSync(s.path(`node${id}/data/standby-outages`)).size > 0));
   for (const id of ["1", "2", "3"]) await s.cluster.command("kill", id);
+  const outageMs = Date.now() - behindMs;
   for (const id of ["1", "2", "3"]) await s.cluster.command("start", id);
-  const outageMs = Date.now() - cutMs;
   const node = await until(async () => seen(await s.leader()));
   assert.ok(node.standby_lag_ms >= outageMs && node.complete_as_of_ms === asOfMs, JSON.stringify({ node, outageMs }));
 });
