@@ -1,6 +1,6 @@
 /* Implements the bundle format, lists of nodes and the verification of certificates.
  * This file works in memory and prints nothing. */
-#include "ctl/commands/setup_bundle.h"
+#include "ctl/commands/setup/setup_bundle.h"
 
 #include "base/json/json.h"
 #include "base/text/key_token.h"
@@ -10,7 +10,7 @@
 #include "base/tls/pem_fault.h"
 #include "command/table.h"
 #include "ctl/cli/answer.h"
-#include "ctl/commands/setup_config.h"
+#include "ctl/commands/setup/setup_config.h"
 
 #include <openssl/err.h>
 #include <openssl/pem.h>

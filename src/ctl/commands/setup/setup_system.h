@@ -5,7 +5,7 @@
 
 #include "base/user/owner.h"
 #include "ctl/cli/options.h"
-#include "ctl/commands/setup_bundle.h"
+#include "ctl/commands/setup/setup_bundle.h"
 
 #include <sys/types.h>
 

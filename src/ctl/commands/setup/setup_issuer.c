@@ -1,9 +1,9 @@
 /* Recognizes the certificates that `setup` has issued, by their comment or by their CA. */
-#include "ctl/commands/setup_issuer.h"
+#include "ctl/commands/setup/setup_issuer.h"
 
 #include "base/tls/cert.h"
 #include "base/tls/validity.h"
-#include "ctl/commands/setup_bundle.h"
+#include "ctl/commands/setup/setup_bundle.h"
 
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>

@@ -8,8 +8,8 @@
 #define HF_CTL_COMMANDS_SETUP_DIR_H
 
 #include "base/tls/cert.h"
-#include "ctl/commands/setup_backup.h"
-#include "ctl/commands/setup_config.h"
+#include "ctl/commands/setup/setup_backup.h"
+#include "ctl/commands/setup/setup_config.h"
 #include "ctl/transport/context.h"
 
 #define SETUP_DEFAULT_DIR "holdfast-cluster"

@@ -19,8 +19,8 @@
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
 #include "ctl/commands/commands.h"
-#include "ctl/commands/setup_dir.h"
-#include "ctl/commands/setup_issuer.h"
+#include "ctl/commands/setup/setup_dir.h"
+#include "ctl/commands/setup/setup_issuer.h"
 #include "ctl/transport/holdfastd.h"
 #include "ctl/transport/socket.h"
 

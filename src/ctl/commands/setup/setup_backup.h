@@ -3,7 +3,7 @@
 #ifndef HF_CTL_COMMANDS_SETUP_BACKUP_H
 #define HF_CTL_COMMANDS_SETUP_BACKUP_H
 
-#include "ctl/commands/setup_system.h"
+#include "ctl/commands/setup/setup_system.h"
 
 #include <stdio.h>
 

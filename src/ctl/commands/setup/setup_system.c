@@ -1,5 +1,5 @@
 /* Implements the file, process and network operations of the setup commands. */
-#include "ctl/commands/setup_system.h"
+#include "ctl/commands/setup/setup_system.h"
 
 #include "base/file.h"
 #include "base/now.h"

@@ -9,7 +9,7 @@
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
 #include "ctl/commands/commands.h"
-#include "ctl/commands/setup_dir.h"
+#include "ctl/commands/setup/setup_dir.h"
 #include "ctl/transport/https.h"
 #include "ctl/transport/socket.h"
 #include "rpc/access.h"

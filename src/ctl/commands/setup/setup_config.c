@@ -1,6 +1,6 @@
 /* The settings are a marked block at the end of holdfast.conf, so that a renewal can replace them
  * and keep the operator's own edits. */
-#include "ctl/commands/setup_config.h"
+#include "ctl/commands/setup/setup_config.h"
 
 #include "base/text/text.h"
 #include "ctl/cli/exit.h"

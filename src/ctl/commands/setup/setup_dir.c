@@ -3,7 +3,7 @@
  * Each file is replaced atomically, and cluster.json is written last. A new directory
  * becomes valid only with that file, so an interrupted `setup create` starts again. In an
  * existing directory, the CA keys are never written, and only a restore replaces secrets. */
-#include "ctl/commands/setup_dir.h"
+#include "ctl/commands/setup/setup_dir.h"
 
 #include "base/file.h"
 #include "base/json/json.h"
@@ -12,7 +12,7 @@
 #include "base/tls/pem_fault.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
-#include "ctl/commands/setup_issuer.h"
+#include "ctl/commands/setup/setup_issuer.h"
 
 #include <openssl/rand.h>
 

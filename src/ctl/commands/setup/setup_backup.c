@@ -1,6 +1,6 @@
 /* A node needs a copy of the backup, because it verifies all of it before the restore writes
  * anything. The copy has no name, so no interruption can leave it behind. */
-#include "ctl/commands/setup_backup.h"
+#include "ctl/commands/setup/setup_backup.h"
 
 #include "base/file.h"
 #include "ctl/cli/answer.h"

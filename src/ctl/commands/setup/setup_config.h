@@ -3,7 +3,7 @@
 #ifndef HF_CTL_COMMANDS_SETUP_CONFIG_H
 #define HF_CTL_COMMANDS_SETUP_CONFIG_H
 
-#include "ctl/commands/setup_system.h"
+#include "ctl/commands/setup/setup_system.h"
 
 #include <limits.h>
 
