@@ -19,6 +19,8 @@
 /* The other settlements are collected until they make up this fraction of the deliveries. */
 #define REMOVALS_DIVISOR 8
 
+#define UNCONFIRMED_ACKS_SINCE 2 /* The format version with a login's has_unconfirmed_acks. */
+
 static bool
 has_conn(const void *key, const struct map_node *node)
 {
@@ -232,7 +234,7 @@ begin_login(const struct gateway *g, struct gateway_client *client, struct reque
     set_phase(client, GATEWAY_CLIENT_LOGGING_IN);
     client->can_move = can_move(&r->rpc);
     /* A leader of version 1 would reply to the logout without waiting for the fsync of the acks. */
-    r->login->has_unconfirmed_acks &= format_has(g->state->format_version, 2);
+    r->login->has_unconfirmed_acks &= format_has(g->state->format_version, UNCONFIRMED_ACKS_SINCE);
 }
 
 void

@@ -15,6 +15,8 @@
 #include <assert.h>
 #include <stdio.h>
 
+#define KEY_LIMIT_ONE_SINCE 2 /* The format version with KEY_LIMIT_ONE. */
+
 #define KIB ((uint64_t)1 << 10)
 #define MIB ((uint64_t)1 << 20)
 #define GIB ((uint64_t)1 << 30)
@@ -256,7 +258,8 @@ setting_shown(const uint64_t *values, enum setting_id id, uint64_t value)
 unsigned
 setting_since(enum setting_id id, uint64_t value)
 {
-    return id == SETTING_KEY_LIMIT && value == KEY_LIMIT_ONE ? 2 : table[id].since;
+    return id == SETTING_KEY_LIMIT && value == KEY_LIMIT_ONE ? KEY_LIMIT_ONE_SINCE
+                                                             : table[id].since;
 }
 
 uint64_t

@@ -12,6 +12,7 @@
 #include "rpc/reattach.h"
 #include "rpc/transaction.h"
 
+#define IS_KEPT_SINCE     2 /* The format version with transaction_send.is_kept. */
 #define IS_RETURNED_SINCE 3 /* The format version with transaction_send.is_returned. */
 
 enum publish_form {
@@ -159,7 +160,7 @@ code_settle(struct codec *c, struct settle_fields *s)
     code_blob(c, &s->reason);
     CODE(c, s->delivery_seq);
     /* An older version omits the hold, because a refused snooze would leave its message in flight. */
-    if (s->outcome == OUTCOME_SNOOZE && format_has(c->version, 2))
+    if (s->outcome == OUTCOME_SNOOZE && format_has(c->version, HOLDS_QUEUE_SINCE))
         CODE(c, s->holds_queue);
 }
 
@@ -256,7 +257,7 @@ code_transaction(struct codec *c, struct transaction *t)
     for (uint32_t i = 0; i < t->send_count; i++) {
         CODE(c, t->sends[i].target);
         code_publish(c, &t->sends[i].publish);
-        if (t->has_send_results && code_has(c, 2, false))
+        if (t->has_send_results && code_has(c, IS_KEPT_SINCE, false))
             CODE(c, t->sends[i].is_kept);
         if (t->reports_unroutable && code_has(c, IS_RETURNED_SINCE, false))
             CODE(c, t->sends[i].is_returned);

@@ -9,6 +9,8 @@
 
 #include <string.h>
 
+#define ACK_TIMEOUT_SINCE 3 /* The format version with ack_timeout_secs in the reply to a login. */
+
 /* The most frequent replies have compact encodings. */
 enum reply_form {
     FORM_COMPLETE,
@@ -173,7 +175,7 @@ code_login_reply(struct codec *c, struct login_fields *login)
     CODE(c, login->settings.max_message_bytes);
     CODE(c, login->settings.consumer_timeout_secs);
     CODE(c, login->settings.max_capacity);
-    if (code_has(c, 3, false))
+    if (code_has(c, ACK_TIMEOUT_SINCE, false))
         CODE(c, login->settings.ack_timeout_secs);
     CODE_TEXT(c, login->node.address, login->node.address_size);
 }

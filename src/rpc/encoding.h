@@ -29,6 +29,8 @@
 #define ENCODED_CLIENT    127
 #define ENCODED_NO_CLIENT UINT64_MAX
 
+#define HOLDS_QUEUE_SINCE 2 /* The format version with settle_fields.holds_queue. */
+
 struct encoded_msg {
     enum rpc_kind kind; /* A later release may send a kind that this one does not know. */
     uint64_t conn;

@@ -25,6 +25,7 @@
 #include "queue/message/outcomes.h"
 #include "queue/metadata_fields.h"
 #include "queue/record/format_version.h"
+#include "rpc/encoding.h"
 
 /* Returns true if the request settles an earlier delivery of the in-flight message m, for
  * example one that timed out while the request was in transit. */
@@ -281,7 +282,7 @@ settle_record_response(struct broker *b, struct client *c)
 static bool
 hold_queue(struct broker *b, struct consumer *consumer, const struct settle_fields *settle)
 {
-    if (!settle->holds_queue || !format_has(b->state->format_version, 2))
+    if (!settle->holds_queue || !format_has(b->state->format_version, HOLDS_QUEUE_SINCE))
         return false;
     uint64_t snooze_ms = max_u64(settle->retry_ms, SNOOZE_MIN_MS);
     throttle_hold(b, consumer->lq, min_u64(snooze_ms, HOLD_MAX_MS));

@@ -7,6 +7,8 @@
 #include "queue/message/dedup.h"
 #include "queue/record/format_version.h"
 
+#define REPLACED_STARTED_SINCE 2 /* The format version with PUBLISH_JOB_REPLACED_STARTED. */
+
 static struct slice
 key_of(const struct publish_fields *publish)
 {
@@ -30,8 +32,9 @@ duplicates_find_original(const struct broker *b,
 enum publish_outcome
 duplicates_replacement_outcome(const struct broker *b, bool had_started)
 {
-    return had_started && format_has(b->state->format_version, 2) ? PUBLISH_JOB_REPLACED_STARTED
-                                                                  : PUBLISH_JOB_REPLACED;
+    return had_started && format_has(b->state->format_version, REPLACED_STARTED_SINCE)
+               ? PUBLISH_JOB_REPLACED_STARTED
+               : PUBLISH_JOB_REPLACED;
 }
 
 /* Returns what a publish with a job id would do. Stores the pending job's message id in *ret_id. */

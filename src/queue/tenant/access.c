@@ -13,6 +13,11 @@
 #include <assert.h>
 #include <string.h>
 
+/* The format version with password hashes as secrets, and with '.' and '@' in an id. */
+#define FOREIGN_KEYS_SINCE      3
+/* The format version from which a revoked secret applies to every key. */
+#define SHARED_REVOCATION_SINCE 3
+
 static int
 compare_nodes(const struct tree_node *a, const struct tree_node *b)
 {
@@ -168,7 +173,9 @@ change(struct state *s, struct stored_access *old, struct stored_access *now)
     /* From version 3, the digest lacks the id, so that it applies to every key. */
     if (old != NULL && old->fields.secrets[0].size > 0 &&
         (now == NULL || !slice_equal(old->fields.secrets[0], now->fields.secrets[0])))
-        revoke_secret(s, format_has(s->format_version, 3) ? slice_from_text("") : old->fields.id,
+        revoke_secret(s,
+                      format_has(s->format_version, SHARED_REVOCATION_SINCE) ? slice_from_text("")
+                                                                             : old->fields.id,
                       old->fields.secrets[0]);
     /* A key without a secret still admits client certificates and people who sign in. */
     if (old != NULL && now == NULL)
@@ -232,12 +239,13 @@ access_is_revoked(const struct state *s, struct slice id, struct slice secret)
     return false;
 }
 
-bool
-access_needs_version_3(const struct record_access *key)
+unsigned
+access_since(const struct record_access *key)
 {
-    return key_hash_is_valid(key->secrets[0]) || key_hash_is_valid(key->secrets[1]) ||
-           slice_contains(key->id, slice_from_text(".")) ||
-           slice_contains(key->id, slice_from_text("@"));
+    bool is_foreign = key_hash_is_valid(key->secrets[0]) || key_hash_is_valid(key->secrets[1]) ||
+                      slice_contains(key->id, slice_from_text(".")) ||
+                      slice_contains(key->id, slice_from_text("@"));
+    return is_foreign ? FOREIGN_KEYS_SINCE : FORMAT_VERSION_FIRST;
 }
 
 void
@@ -253,8 +261,7 @@ code_access(struct record_codec c, struct record_access *fields)
     CODE_SLICE(c, fields->id, CODE_U8);
     for (int i = 0; i < 2; i++)
         CODE_SLICE(c, fields->secrets[i], CODE_U8);
-    if (access_needs_version_3(fields))
-        code_require_version(c, 3);
+    code_require_version(c, access_since(fields));
     CODE_U64(c, fields->until_ms);
     CODE_U32(c, fields->generation);
     CODE_SLICE(c, fields->rules, CODE_U16);

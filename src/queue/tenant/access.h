@@ -40,8 +40,8 @@ access_has_expired(const struct record_access *key, uint64_t wall_ms)
     return key->expires_ms != 0 && key->expires_ms <= wall_ms;
 }
 
-/* Returns true if the key with these fields needs format version 3. */
-bool access_needs_version_3(const struct record_access *key);
+/* Returns the format version that the key with these fields needs. */
+unsigned access_since(const struct record_access *key);
 
 /* Returns true if any key has lost this secret, even if it has it again. A loss before format version
  * 3 counts only for the key's own id. The empty secret counts as lost after the deletion of the key

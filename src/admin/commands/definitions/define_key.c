@@ -240,7 +240,7 @@ refuse_own(struct item *item)
 static bool
 admit(struct item *item, const struct record_access *key, bool differs)
 {
-    if (access_needs_version_3(key) && !format_has(item->state->format_version, 3))
+    if (!format_has(item->state->format_version, access_since(key)))
         return item_fail(item, item->is_foreign ? EXIT_USAGE : EXIT_REFUSED,
                          "a password from RabbitMQ or an id with '.' or '@' needs format version "
                          "3: upgrade all nodes, and run 'holdfastctl cluster format-version 3'");
