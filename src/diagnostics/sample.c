@@ -122,19 +122,12 @@ read_foreign_dead_letters(struct queue_sample *f, const struct state *s, const s
                                        : f->waiting > 0 && queue_is_dead_target(s, q));
 }
 
-static bool
-expects_drops(const struct queue *q, unsigned rules)
-{
-    const struct queue *owner = queue_of_dlq(q->state, q);
-    return lifetime_expects_drops(q, rules) || q->settings[SETTING_EXPECT_DROPS] != 0 ||
-           (owner != NULL && owner->settings[SETTING_EXPECT_DROPS] != 0);
-}
-
 static void
 read_drops(struct queue_sample *f, const struct queue *q, uint64_t now_ms)
 {
     const struct drops drops = drops_current(q, now_ms);
-    bool is_problem = drops.count > 0 && !expects_drops(q, drops.rules);
+    bool is_problem =
+        drops.count > 0 && !drops_are_expected(q) && !lifetime_expects_drops(q, drops.rules);
     f->first_drop_ms = is_problem ? drops.first_ms : 0;
     f->last_drop_ms = is_problem ? drops.last_ms : 0;
 }

@@ -308,7 +308,7 @@ notify_unroutable(struct broker *b, const struct queue *q)
 {
     const unsigned rules = drops_current(q, b->clock.time_ms).rules;
     struct draft d;
-    if (!(rules >> DROP_DEAD_ROUTE & 1) || q->settings[SETTING_EXPECT_DROPS] != 0 ||
+    if (!(rules >> DROP_DEAD_ROUTE & 1) || drops_are_expected(q) ||
         lifetime_expects_drops(q, rules))
         return;
     begin(b, &d, EVENT_EXPIRED, q);
@@ -1037,10 +1037,7 @@ count_missed(const struct state *s, const struct queue *q)
 static bool
 expects_expiry(const struct queue *q)
 {
-    if (q->is_transient || q->settings[SETTING_EXPECT_DROPS] != 0)
-        return true;
-    const struct queue *owner = queue_of_dlq(q->state, q);
-    return owner != NULL && owner->settings[SETTING_EXPECT_DROPS] != 0;
+    return q->is_transient || drops_are_expected(q);
 }
 
 static uint64_t

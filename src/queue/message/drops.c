@@ -6,6 +6,7 @@
 #include "queue/backlog/backlog.h"
 #include "queue/message/earlier_ttl.h"
 #include "queue/snapshot/snapshot_write.h"
+#include "queue/topic/subscription.h"
 #include "queue/undo_records.h"
 
 #define RULE(rule) (1u << (rule))
@@ -19,6 +20,15 @@ merge(struct drops a, struct drops b)
         return a;
     return (struct drops){a.count + b.count, min_u64(a.first_ms, b.first_ms),
                           max_u64(a.last_ms, b.last_ms), a.rules | b.rules};
+}
+
+bool
+drops_are_expected(const struct queue *q)
+{
+    if (q->settings[SETTING_EXPECT_DROPS] != 0)
+        return true;
+    const struct queue *owner = queue_of_dlq(q->state, q);
+    return owner != NULL && owner->settings[SETTING_EXPECT_DROPS] != 0;
 }
 
 struct drops

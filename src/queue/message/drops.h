@@ -17,6 +17,10 @@ struct backlog_segment;
 /* Returns the latest series of q's messages of any durability. Its count is 0 if it has ended. */
 struct drops drops_current(const struct queue *q, uint64_t now_ms);
 
+/* Returns true if expect-drops is set for q. The setting of a dedicated queue also applies to its
+ * NAME.dlq. */
+bool drops_are_expected(const struct queue *q);
+
 /* --- Internal to src/queue --- */
 
 /* Adds drops to the replicated series of q. This is a state operation, as are the next three. */

@@ -3,6 +3,7 @@
 #include "queue/trash/trash.h"
 
 #include "queue/backlog/backlog_internal.h"
+#include "queue/message/drops.h"
 #include "queue/message/ledger.h"
 #include "queue/message/move.h"
 #include "queue/message/outcomes.h"
@@ -41,20 +42,11 @@ queue_is_disposable(const struct queue *q)
             (metadata_has(map, METADATA_IS_DECLARED) && !metadata_has(map, METADATA_DURABLE)));
 }
 
-/* The setting of a dedicated queue also applies to its NAME.dlq. */
-static bool
-expects_drops(const struct queue *q)
-{
-    const struct queue *owner = queue_of_dlq(q->state, q);
-    return q->settings[SETTING_EXPECT_DROPS] != 0 ||
-           (owner != NULL && owner->settings[SETTING_EXPECT_DROPS] != 0);
-}
-
 bool
 trash_accepts(const struct queue *q, enum trash_cause cause)
 {
     return cause != TRASH_FINAL && trash_is_enabled(q->state) && q->bin == NULL &&
-           (cause >= TRASH_PURGED || !expects_drops(q)) && !queue_is_disposable(q);
+           (cause >= TRASH_PURGED || !drops_are_expected(q)) && !queue_is_disposable(q);
 }
 
 void
