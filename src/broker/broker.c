@@ -19,6 +19,7 @@
 #include "broker/core/audit.h"
 #include "broker/core/internal.h"
 #include "broker/core/leader_queue.h"
+#include "broker/core/notifications.h"
 #include "broker/core/outbox.h"
 #include "broker/core/producer.h"
 #include "broker/core/stats_levels.h"

@@ -41,6 +41,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/core/connection.c src/broker/core/connection.h \
 	src/broker/core/consumer_policy.c src/broker/core/consumer_policy.h \
 	src/broker/core/dead_letters.c src/broker/core/dead_letters.h \
+	src/broker/core/event_draft.c src/broker/core/event_draft.h \
 	src/broker/core/events.c src/broker/core/events.h \
 	src/broker/core/failures.c src/broker/core/failures.h \
 	src/broker/core/internal.h \
@@ -48,6 +49,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/core/lifetime.c src/broker/core/lifetime.h \
 	src/broker/core/memory.c src/broker/core/memory.h \
 	src/broker/core/message_history.c src/broker/core/message_history.h \
+	src/broker/core/notifications.c src/broker/core/notifications.h \
 	src/broker/core/outages.c src/broker/core/outages.h \
 	src/broker/core/outbox.c src/broker/core/outbox.h \
 	src/broker/core/producer.c src/broker/core/producer.h \

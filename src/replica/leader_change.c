@@ -2,7 +2,7 @@
 #include "replica/leader_change.h"
 
 #include "base/minmax.h"
-#include "broker/core/audit.h"
+#include "broker/core/notifications.h"
 #include "replica/internal.h"
 
 const char *

@@ -1,22 +1,19 @@
-/* Builds audit events and notifications. All event details are written in this file, so
- * a review of it shows that no event contains a message body, password or secret. */
+/* Builds audit events. All event details are written in this file and in notifications.c, so a
+ * review of the two shows that no event contains a message body, password or secret. */
 #include "broker/core/audit.h"
 
 #include "base/json/json.h"
 #include "base/text/rate.h"
 #include "base/text/text.h"
-#include "broker/core/events.h"
+#include "broker/core/event_draft.h"
 #include "broker/core/internal.h"
-#include "broker/core/lifetime.h"
-#include "broker/core/outages.h"
+#include "broker/core/notifications.h"
 #include "broker/tenant/access.h"
 #include "filter/bindings.h"
 #include "queue/events.h"
 #include "queue/fence.h"
 #include "queue/jobs/schedule.h"
 #include "queue/message/bulk.h"
-#include "queue/message/drops.h"
-#include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
 #include "queue/message/requeue.h"
 #include "queue/metadata_fields.h"
@@ -37,24 +34,6 @@
 #define READ_EVERY_MS     (UINT64_C(3600) * 1000)
 /* The deletion of a queue records this many of its schedules, so that it fits in a log entry. */
 #define SCHEDULES_MAX     100
-/* A queue may have this many notifications of one kind in quick succession, and regains one in each
- * notification-interval-secs. Each of them lengthens the next pause by BURST_STEP_MS. A burst thus
- * spans the two minutes for which holdfastctl notify may delay its first message. */
-#define BURST_MAX         12
-#define BURST_STEP_MS     2000
-
-/* The member of the details that has the old values of what an event changes. It comes last. */
-#define PREVIOUS "previous"
-
-/* The least time between two notifications about ended queues. */
-#define ENDED_EVERY_MS (UINT64_C(3600) * 1000)
-
-/* An event under construction. */
-struct draft {
-    struct record_event fields;
-    struct bytes details;
-    struct json_writer w;
-};
 
 void
 broker_set_actor(struct broker *b, const struct actor *actor)
@@ -66,122 +45,10 @@ broker_set_actor(struct broker *b, const struct actor *actor)
         actor_set(&b->actor, ACTOR_CLUSTER, VIA_NONE, slice_of(NULL, 0));
 }
 
-static void
-set_topic(struct draft *d, const struct subscription *sub)
-{
-    if (sub == NULL)
-        return;
-    d->fields.topic = sub->topic->number;
-    d->fields.topic_name = slice_from_text(sub->topic->name);
-}
-
-/* Starts building an event about q, which may be NULL.
- *
- * If q is NAME.dlq, the dead-letter queue of the dedicated queue NAME, an audit event
- * is recorded for NAME instead. Clients that may inspect NAME can then see the event.
- * If the event's queue has exactly one subscription, the event also names that
- * subscription's topic. */
-static void
-begin(const struct broker *b, struct draft *d, enum event_action action, const struct queue *q)
-{
-    *d = (struct draft){.fields.at_ms = b->clock.time_ms};
-    d->fields.action = (uint8_t)action;
-    d->fields.actor_kind = b->actor.kind;
-    d->fields.via = b->actor.via;
-    d->fields.actor = slice_of(b->actor.name, b->actor.name_size);
-    d->fields.person = slice_from_text(b->actor.person);
-    d->fields.address = slice_of(b->actor.address.text, b->actor.address.size);
-    json_write_begin(&d->w, &d->details);
-    if (q == NULL)
-        return;
-    const struct queue *owner = queue_of_dlq(b->state, q);
-    if (owner != NULL && events_action_is_in(action, EVENTS_AUDIT)) {
-        json_put_string(&d->w, "queue", q->name);
-        q = owner;
-    }
-    d->fields.queue = q->number;
-    d->fields.name = slice_from_text(q->name);
-    set_topic(d, queue_only_subscription(b->state, q));
-}
-
-/* Returns true if the end of q removes messages that somebody may miss. */
-static bool
-has_lasting_messages(const struct queue *q)
-{
-    return q->counts.durable > 0 && !queue_is_disposable(q) &&
-           !slice_begins_with(virtual_host_split(slice_from_text(q->name)).name, "amq.gen");
-}
-
-/* Returns true if the event reports the routine creation or deletion of a short-lived
- * queue or topic, which exists only while its clients are connected. Such events are so
- * frequent that they would displace all others from the audit log. */
-static bool
-is_routine(const struct broker *b, const struct record_event *event)
-{
-    const struct queue *q = state_queue_by_name(b->state, event->name);
-    enum event_action action = event->action;
-    return (action == EVENT_QUEUE_CREATE || action == EVENT_QUEUE_DELETE ||
-            action == EVENT_TOPIC_CREATE || action == EVENT_TOPIC_DELETE ||
-            action == EVENT_SUBSCRIPTION_CREATE) &&
-           (event->via == VIA_AMQP || event->actor_kind == ACTOR_CLUSTER) && q != NULL &&
-           q->is_transient && q->schedules == NULL &&
-           !(action == EVENT_QUEUE_DELETE && has_lasting_messages(q));
-}
-
-/* Drops the previous values if the details are too large with them. The marker cannot occur within a
- * JSON string, where quotes are escaped. */
-static void
-shorten(struct bytes *details)
-{
-    static const char marker[] = ",\"" PREVIOUS "\":{";
-    const uint8_t *at = details->size > EVENT_DETAILS_BYTES
-                            ? memmem(details->data, details->size, marker, strlen(marker))
-                            : NULL;
-    if (at != NULL)
-        details->size = (size_t)(at - details->data);
-}
-
-static void
-finish(struct broker *b, struct draft *d)
-{
-    struct record record;
-    shorten(&d->details);
-    /* A cluster records a new action from the moment at which all its nodes know that action. */
-    if (is_routine(b, &d->fields) ||
-        !format_has(b->state->format_version, event_action_since(d->fields.action))) {
-        bytes_fini(&d->details);
-        return;
-    }
-    record.type = RECORD_EVENT;
-    record.queue = 0;
-    record.event = d->fields;
-    /* Replace details that are too large. They would make the record invalid, and it is
-     * too late to reject the change that the event describes. */
-    record.event.details = d->details.size <= EVENT_DETAILS_BYTES
-                               ? slice_of(d->details.data, d->details.size)
-                               : slice_from_text("\"truncated\":true");
-    assert(batch_slot(&b->batches, batch_open_number(b))->is_sync);
-    /* Encode the record before events_add(), which may evict an old event that the
-     * record's fields point into. */
-    batch_add(b, NULL, &record);
-    work_charge(b, 8 * WORK_DECISION_STEPS); /* The cost of formatting the event. */
-    b->event_totals.dropped += events_add(b->state, &record.event);
-    b->event_totals.added[d->fields.action]++;
-    events_push(b, events_newest(b->state));
-    bytes_fini(&d->details);
-}
-
-static void
-put_unless_zero(struct draft *d, const char *name, uint64_t value)
-{
-    if (value != 0)
-        json_put_u64(&d->w, name, value);
-}
-
 /* --- Keys, queues, settings --- */
 
 static void
-put_setting(const struct broker *b, struct draft *d, enum setting_id id, uint64_t value)
+put_setting(const struct broker *b, struct event_draft *d, enum setting_id id, uint64_t value)
 {
     const char *name = setting_info(id)->name;
     if (id == SETTING_DEAD_LETTER_QUEUE) {
@@ -201,7 +68,7 @@ put_setting(const struct broker *b, struct draft *d, enum setting_id id, uint64_
 /* A filter policy or selector can be too large for an event, so the event has only its
  * beginning. */
 static void
-put_options(struct draft *d, const struct subscription_options *options)
+put_options(struct event_draft *d, const struct subscription_options *options)
 {
     struct slice kinds = slice_of("", 0);
     struct slice prefix = kinds;
@@ -229,7 +96,7 @@ put_options(struct draft *d, const struct subscription_options *options)
 }
 
 static void
-put_changed_settings(const struct broker *b, struct draft *d, const struct queue *q)
+put_changed_settings(const struct broker *b, struct event_draft *d, const struct queue *q)
 {
     for (enum setting_id id = 0; id < SETTING_COUNT; id++)
         if (q->settings[id] != b->queue_settings[id])
@@ -239,24 +106,24 @@ put_changed_settings(const struct broker *b, struct draft *d, const struct queue
 void
 audit_creation(struct broker *b, const struct queue *q)
 {
-    struct draft d;
-    begin(b, &d, q->topic != NULL ? EVENT_TOPIC_CREATE : EVENT_QUEUE_CREATE, q);
+    struct event_draft d;
+    event_begin(b, &d, q->topic != NULL ? EVENT_TOPIC_CREATE : EVENT_QUEUE_CREATE, q);
     if (topic_is_exchange(q))
         json_put_bool(&d.w, "exchange", true);
     put_changed_settings(b, &d, q);
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
 /* Starts building an event about a subscription. The event is filed under the subscription's
  * queue, or under its topic if the queue is missing. */
 static void
 begin_subscription(const struct broker *b,
-                   struct draft *d,
+                   struct event_draft *d,
                    enum event_action action,
                    const struct subscription *sub)
 {
-    begin(b, d, action, sub->queue != NULL ? sub->queue : sub->topic);
-    set_topic(d, sub);
+    event_begin(b, d, action, sub->queue != NULL ? sub->queue : sub->topic);
+    event_set_topic(d, sub);
     if (sub->queue == NULL)
         json_put_text(&d->w, "queue", sub->fields.queue);
 }
@@ -273,54 +140,38 @@ is_routine_binding(const struct broker *b, const struct subscription *sub)
 void
 audit_subscribe(struct broker *b, const struct subscription *sub, bool has_new_queue)
 {
-    struct draft d;
+    struct event_draft d;
     if (is_routine_binding(b, sub))
         return;
     begin_subscription(b, &d, EVENT_SUBSCRIPTION_CREATE, sub);
     put_options(&d, &sub->fields.options);
-    put_unless_zero(&d, "from_ms", sub->fields.position.from_ms);
+    event_put_unless_zero(&d, "from_ms", sub->fields.position.from_ms);
     if (has_new_queue)
         put_changed_settings(b, &d, sub->queue);
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
 void
 audit_subscription(struct broker *b, const struct subscription *sub, enum event_action action)
 {
-    struct draft d;
+    struct event_draft d;
     if ((action == EVENT_FILTER || action == EVENT_SUBSCRIPTION_DELETE) &&
         is_routine_binding(b, sub))
         return;
     begin_subscription(b, &d, action, sub);
     if (action == EVENT_SUBSCRIPTION_DELETE)
-        put_unless_zero(&d, "lag", subscription_lag(sub));
+        event_put_unless_zero(&d, "lag", subscription_lag(sub));
     if (action == EVENT_SUBSCRIPTION_DELETE && sub->fields.options.language == FILTER_BINDINGS)
         json_put_u64(&d.w, "bindings", 0);
     if (action == EVENT_FILTER)
         put_options(&d, &sub->fields.options);
-    finish(b, &d);
-}
-
-/* The problem "messages-dropped" ends with its queue, and a delay queue with x-expires often ends
- * before anyone has seen it. */
-static void
-notify_unroutable(struct broker *b, const struct queue *q)
-{
-    const unsigned rules = drops_current(q, b->clock.time_ms).rules;
-    struct draft d;
-    if (!(rules >> DROP_DEAD_ROUTE & 1) || drops_are_expected(q) ||
-        lifetime_expects_drops(q, rules))
-        return;
-    begin(b, &d, EVENT_EXPIRED, q);
-    json_put_u64(&d.w, "count", ledger_removed(q, REMOVED_UNROUTABLE));
-    json_put_bool(&d.w, "unroutable", true);
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
 static void
 audit_deletion(struct broker *b, const struct queue *q, enum trash_cause cause)
 {
-    struct draft d;
+    struct event_draft d;
     if (b->actor.kind == ACTOR_CLUSTER)
         notify_unroutable(b, q);
     /* The schedules of a queue that has moved continue in the other cluster. */
@@ -328,25 +179,26 @@ audit_deletion(struct broker *b, const struct queue *q, enum trash_cause cause)
     for (int i = 0; x != NULL && i < SCHEDULES_MAX; i++, x = schedule_after(q, x->number))
         audit_schedule(b, q, EVENT_SCHEDULE_DELETE, &x->fields);
     if (q->topic != NULL) {
-        begin(b, &d, EVENT_TOPIC_DELETE, q);
-        put_unless_zero(&d, "subscriptions", q->topic->subscription_count);
+        event_begin(b, &d, EVENT_TOPIC_DELETE, q);
+        event_put_unless_zero(&d, "subscriptions", q->topic->subscription_count);
     } else {
-        begin(b, &d, queue_is_topic_controlled(q) ? EVENT_SUBSCRIPTION_DELETE : EVENT_QUEUE_DELETE,
-              q);
+        event_begin(b, &d,
+                    queue_is_topic_controlled(q) ? EVENT_SUBSCRIPTION_DELETE : EVENT_QUEUE_DELETE,
+                    q);
         json_put_u64(&d.w, "messages", q->counts.messages);
         if (cause == TRASH_ENDED)
             json_put_bool(&d.w, "ended", true);
     }
-    put_unless_zero(&d, "lag", queue_lag(b->state, q));
+    event_put_unless_zero(&d, "lag", queue_lag(b->state, q));
     if (topic_is_exchange(q))
         json_put_bool(&d.w, "exchange", true);
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
 /* Writes the member "previous" with the current values of the settings that `set` changes. */
 static void
 put_previous_settings(const struct broker *b,
-                      struct draft *d,
+                      struct event_draft *d,
                       const struct queue *q,
                       const struct record_settings_set *set)
 {
@@ -354,7 +206,7 @@ put_previous_settings(const struct broker *b,
     memcpy(values, q->settings, sizeof values);
     for (uint32_t i = 0; i < set->count; i++)
         values[set->items[i].id] = set->items[i].value;
-    json_object_begin(&d->w, PREVIOUS);
+    json_object_begin(&d->w, EVENT_PREVIOUS);
     for (enum setting_id id = 0; id < SETTING_COUNT; id++)
         if (values[id] != q->settings[id])
             put_setting(b, d, id, q->settings[id]);
@@ -366,8 +218,8 @@ put_previous_settings(const struct broker *b,
 static void
 audit_settings(struct broker *b, const struct queue *q, const struct record_settings_set *set)
 {
-    struct draft d;
-    begin(b, &d, EVENT_SETTINGS, q);
+    struct event_draft d;
+    event_begin(b, &d, EVENT_SETTINGS, q);
     for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
         uint32_t count = set->count;
         while (count > 0 && set->items[count - 1].id != id)
@@ -376,24 +228,26 @@ audit_settings(struct broker *b, const struct queue *q, const struct record_sett
             put_setting(b, &d, id, set->items[count - 1].value);
     }
     put_previous_settings(b, &d, q, set);
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
 static void
 audit_login(struct broker *b, const struct queue *q, const struct record_login_set *set)
 {
     static const char *const roles[ROLE_COUNT] = {"publisher", "subscriber", "admin"};
-    struct draft d;
-    begin(b, &d, EVENT_LOGIN, q);
+    struct event_draft d;
+    event_begin(b, &d, EVENT_LOGIN, q);
     json_put_string(&d.w, "role", roles[set->role]);
-    put_unless_zero(&d, "old_until_ms", set->keep_until_ms);
-    finish(b, &d);
+    event_put_unless_zero(&d, "old_until_ms", set->keep_until_ms);
+    event_finish(b, &d);
 }
 
 static void
-put_previous_key(struct draft *d, const struct record_access *old, const struct record_access *key)
+put_previous_key(struct event_draft *d,
+                 const struct record_access *old,
+                 const struct record_access *key)
 {
-    json_object_begin(&d->w, PREVIOUS);
+    json_object_begin(&d->w, EVENT_PREVIOUS);
     if (!slice_equal(old->rules, key->rules))
         json_put_text(&d->w, "allow", old->rules);
     for (enum quota_id id = 0; id < QUOTA_COUNT; id++)
@@ -409,52 +263,52 @@ put_previous_key(struct draft *d, const struct record_access *old, const struct 
 static void
 audit_key(struct broker *b, const struct record_access *key, bool is_deleted)
 {
-    struct draft d;
+    struct event_draft d;
     if (is_deleted) {
-        begin(b, &d, EVENT_KEY_DELETE, NULL);
+        event_begin(b, &d, EVENT_KEY_DELETE, NULL);
     } else {
         const struct stored_access *old = access_find(b->state, key->id);
         bool is_new = old == NULL;
-        begin(b, &d,
-              is_new                               ? EVENT_KEY_CREATE
-              : access_keeps_secret(b->state, key) ? EVENT_KEY_SET
-                                                   : EVENT_KEY_ROTATE,
-              NULL);
+        event_begin(b, &d,
+                    is_new                               ? EVENT_KEY_CREATE
+                    : access_keeps_secret(b->state, key) ? EVENT_KEY_SET
+                                                         : EVENT_KEY_ROTATE,
+                    NULL);
         json_put_text(&d.w, "allow", key->rules);
         for (enum quota_id id = 0; id < QUOTA_COUNT; id++)
             if (quota_get(&key->quotas, id) != QUOTA_AUTO)
                 quota_put_json(&d.w, quota_info(id)->name, quota_get(&key->quotas, id));
-        put_unless_zero(&d, "old_until_ms", key->until_ms);
-        put_unless_zero(&d, "expires_ms", key->expires_ms);
+        event_put_unless_zero(&d, "old_until_ms", key->until_ms);
+        event_put_unless_zero(&d, "expires_ms", key->expires_ms);
         if (!is_new)
             put_previous_key(&d, &old->fields, key);
     }
     d.fields.name = key->id;
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
 static void
 audit_pause(struct broker *b, const struct queue *q, bool is_paused)
 {
-    struct draft d;
-    begin(b, &d, is_paused ? EVENT_QUEUE_PAUSE : EVENT_QUEUE_RESUME, q);
-    finish(b, &d);
+    struct event_draft d;
+    event_begin(b, &d, is_paused ? EVENT_QUEUE_PAUSE : EVENT_QUEUE_RESUME, q);
+    event_finish(b, &d);
 }
 
 static void
 audit_fence(struct broker *b, const struct queue *q, const struct queue_fence *fence)
 {
-    struct draft d;
-    begin(b, &d, EVENT_QUEUE_FENCE, q);
+    struct event_draft d;
+    event_begin(b, &d, EVENT_QUEUE_FENCE, q);
     json_put_string(&d.w, "phase", fence_phase_name(fence->phase));
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
 /* Writes the JSON array `member` with the names of the tags or attributes (`kind`) that
  * are in `map` but not in `other`. If compares_values is true, also includes the
  * entries whose values differ between the two maps. */
 static void
-put_entry_names(struct draft *d,
+put_entry_names(struct event_draft *d,
                 const char *member,
                 enum metadata_kind kind,
                 struct slice map,
@@ -481,18 +335,18 @@ static void
 audit_metadata(struct broker *b, const struct queue *q, struct slice map)
 {
     struct slice old = metadata_slice(q->metadata);
-    struct draft d;
-    begin(b, &d, EVENT_METADATA, q);
+    struct event_draft d;
+    event_begin(b, &d, EVENT_METADATA, q);
     put_entry_names(&d, "attributes", METADATA_ATTRIBUTE, map, old, true);
     put_entry_names(&d, "removed_attributes", METADATA_ATTRIBUTE, old, map, false);
     put_entry_names(&d, "tags", METADATA_TAG, map, old, true);
     put_entry_names(&d, "removed_tags", METADATA_TAG, old, map, false);
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
 /* Writes the fields of f that differ from those of `other`, or all if that is NULL. */
 static void
-put_policy(struct draft *d, const struct record_policy *f, const struct record_policy *other)
+put_policy(struct event_draft *d, const struct record_policy *f, const struct record_policy *other)
 {
     static const char *const scopes[] = {POLICY_SCOPE_NAMES};
     bool is_host = f->kind == POLICY_OF_HOST;
@@ -514,8 +368,8 @@ audit_policy(struct broker *b, const struct record_policy *f)
                                                     {EVENT_HOST_DELETE, EVENT_HOST_SET}};
     const struct slice host = virtual_host_text(f->host);
     bool is_host = f->kind == POLICY_OF_HOST, is_set = f->definition.size > 0;
-    struct draft d;
-    begin(b, &d, actions[is_host][is_set], NULL);
+    struct event_draft d;
+    event_begin(b, &d, actions[is_host][is_set], NULL);
     d.fields.name = is_host ? host : f->name;
     if (!is_host)
         json_put_text(&d.w, "vhost", host);
@@ -524,11 +378,11 @@ audit_policy(struct broker *b, const struct record_policy *f)
     if (is_set)
         put_policy(&d, f, NULL);
     if (is_set && old != NULL) {
-        json_object_begin(&d.w, PREVIOUS);
+        json_object_begin(&d.w, EVENT_PREVIOUS);
         put_policy(&d, &old->fields, f);
         json_object_end(&d.w);
     }
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
 void
@@ -538,8 +392,8 @@ audit_policy_effect(struct broker *b,
                     const char *warning)
 {
     const struct slice map = metadata_slice(q->metadata);
-    struct draft d;
-    begin(b, &d, EVENT_POLICY_APPLY, q);
+    struct event_draft d;
+    event_begin(b, &d, EVENT_POLICY_APPLY, q);
     json_put_text(&d.w, "policy", metadata_attribute(map, METADATA_POLICY_NAME));
     if (metadata_has(map, METADATA_OPERATOR_POLICY_NAME))
         json_put_text(&d.w, "operator_policy",
@@ -548,43 +402,43 @@ audit_policy_effect(struct broker *b,
         put_setting(b, &d, set->items[i].id, set->items[i].value);
     if (warning != NULL)
         json_put_string(&d.w, "warning", warning);
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
 static void
 audit_consumer_end(struct broker *b, const struct session *x)
 {
-    struct draft d;
-    begin(b, &d, EVENT_CONSUMER_END, x->queue);
+    struct event_draft d;
+    event_begin(b, &d, EVENT_CONSUMER_END, x->queue);
     json_put_u64(&d.w, "session", x->number);
     json_put_u64(&d.w, "returned", x->unacked_count);
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
 static void
 audit_reschedule(struct broker *b, const struct message *m, uint64_t ready_ms)
 {
-    struct draft d;
+    struct event_draft d;
     char id[UUID_TEXT_SIZE + 1] = "";
     uuid_format(&m->id, id);
-    begin(b, &d, EVENT_RESCHEDULE, m->queue);
+    event_begin(b, &d, EVENT_RESCHEDULE, m->queue);
     json_put_string(&d.w, "id", id);
     json_put_u64(&d.w, "ready_ms", ready_ms);
-    json_object_begin(&d.w, PREVIOUS);
+    json_object_begin(&d.w, EVENT_PREVIOUS);
     json_put_u64(&d.w, "ready_ms", m->ready_ms);
     json_object_end(&d.w);
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
 static void
 audit_backup_status(struct broker *b, const struct backup_status *status)
 {
-    struct draft d;
+    struct event_draft d;
     if (status->last_ms == b->state->backup.last_ms)
         return;
-    begin(b, &d, EVENT_BACKUP_RECORD, NULL);
+    event_begin(b, &d, EVENT_BACKUP_RECORD, NULL);
     json_put_u64(&d.w, "made_ms", status->last_ms);
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
 void
@@ -617,11 +471,11 @@ audit_record(struct broker *b, const struct record *record)
 }
 
 static void
-put_previous_times(struct draft *d,
+put_previous_times(struct event_draft *d,
                    const struct schedule_fields *old,
                    const struct schedule_fields *f)
 {
-    json_object_begin(&d->w, PREVIOUS);
+    json_object_begin(&d->w, EVENT_PREVIOUS);
     if (old->definition.every_secs != f->definition.every_secs && old->definition.every_secs != 0)
         json_put_u64(&d->w, "every_secs", old->definition.every_secs);
     if (old->definition.every_secs == 0 && !slice_equal(old->definition.cron, f->definition.cron))
@@ -637,42 +491,42 @@ audit_schedule(struct broker *b,
                enum event_action action,
                const struct schedule_fields *f)
 {
-    struct draft d;
-    begin(b, &d, action, q);
+    struct event_draft d;
+    event_begin(b, &d, action, q);
     json_put_text(&d.w, "schedule", f->name);
-    put_unless_zero(&d, "every_secs", f->definition.every_secs);
+    event_put_unless_zero(&d, "every_secs", f->definition.every_secs);
     if (f->definition.every_secs == 0) {
         json_put_text(&d.w, "cron", f->definition.cron);
         json_put_text(&d.w, "time_zone", f->definition.zone);
     }
     if (action == EVENT_SCHEDULE_SET && schedule_find(q, f->name) != NULL)
         put_previous_times(&d, &schedule_find(q, f->name)->fields, f);
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
 void
 audit_format_version(struct broker *b)
 {
-    struct draft d;
-    begin(b, &d, EVENT_FORMAT_VERSION, NULL);
+    struct event_draft d;
+    event_begin(b, &d, EVENT_FORMAT_VERSION, NULL);
     json_put_u64(&d.w, "format_version", b->state->format_version);
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
 void
 audit_supported_version(struct broker *b, uint32_t version)
 {
-    struct draft d;
-    begin(b, &d, EVENT_FORMAT_VERSION, NULL);
+    struct event_draft d;
+    event_begin(b, &d, EVENT_FORMAT_VERSION, NULL);
     json_put_u64(&d.w, "format_version", b->state->format_version);
     json_put_u64(&d.w, "supported", version);
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
 /* --- Downloads and members --- */
 
 static void
-put_unless_null(struct draft *d, const char *name, const char *text)
+put_unless_null(struct event_draft *d, const char *name, const char *text)
 {
     if (text != NULL)
         json_put_text(&d->w, name, utf8_prefix(slice_from_text(text), DETAIL_TEXT_BYTES));
@@ -681,48 +535,48 @@ put_unless_null(struct draft *d, const char *name, const char *text)
 uint64_t
 broker_audit_step_time(struct broker *b, uint64_t step_ms)
 {
-    struct draft d;
+    struct event_draft d;
     batch_begin(b, true);
-    begin(b, &d, EVENT_STEP_TIME, NULL);
+    event_begin(b, &d, EVENT_STEP_TIME, NULL);
     json_put_u64(&d.w, "secs", (step_ms + 500) / 1000);
-    finish(b, &d);
+    event_finish(b, &d);
     return batch_open_number(b);
 }
 
 void
 audit_backup_expect(struct broker *b)
 {
-    struct draft d;
-    begin(b, &d, EVENT_BACKUP_EXPECT, NULL);
+    struct event_draft d;
+    event_begin(b, &d, EVENT_BACKUP_EXPECT, NULL);
     json_put_u64(&d.w, "secs", b->state->backup.max_age_ms / 1000);
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
 uint64_t
 broker_audit_node(struct broker *b, const struct node_event *event)
 {
-    struct draft d;
+    struct event_draft d;
     assert(b->is_leading);
     batch_begin(b, true);
-    begin(b, &d, event->action, NULL);
+    event_begin(b, &d, event->action, NULL);
     json_put_u64(&d.w, "node", event->node);
     put_unless_null(&d, "queue", event->queue);
     put_unless_null(&d, "address", event->address);
     put_unless_null(&d, "role", event->role);
     put_unless_null(&d, "target", event->target);
-    finish(b, &d);
+    event_finish(b, &d);
     return batch_open_number(b);
 }
 
 void
 broker_audit_key_export(struct broker *b, struct slice id)
 {
-    struct draft d;
+    struct event_draft d;
     assert(b->is_leading);
     batch_begin(b, true);
-    begin(b, &d, EVENT_KEY_EXPORT, NULL);
+    event_begin(b, &d, EVENT_KEY_EXPORT, NULL);
     d.fields.name = id;
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
 /* --- Messages --- */
@@ -744,19 +598,19 @@ is_read_recorded(struct broker *b, const struct record_event *read)
 void
 broker_audit_read(struct broker *b, const struct queue *q)
 {
-    struct draft d;
+    struct event_draft d;
     assert(b->is_leading);
-    begin(b, &d, EVENT_READ, q);
+    event_begin(b, &d, EVENT_READ, q);
     if (is_read_recorded(b, &d.fields)) {
         bytes_fini(&d.details);
         return;
     }
     batch_begin(b, true);
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
 static void
-put_choice(struct draft *d, struct slice key, uint8_t reasons, bool is_by_text)
+put_choice(struct event_draft *d, struct slice key, uint8_t reasons, bool is_by_text)
 {
     if (is_by_text)
         json_put_bool(&d->w, "by_text", true);
@@ -771,34 +625,19 @@ put_choice(struct draft *d, struct slice key, uint8_t reasons, bool is_by_text)
     json_array_end(&d->w);
 }
 
-/* Starts an event about `count` messages of a bin. The event names the bin's source. */
-static void
-begin_for_bin(const struct broker *b,
-              struct draft *d,
-              enum event_action action,
-              const struct queue *bin,
-              uint64_t count)
-{
-    begin(b, d, action, NULL);
-    d->fields.queue = bin->bin->source;
-    d->fields.name = slice_from_text(bin->bin->source_name);
-    json_put_u64(&d->w, "count", count);
-    json_put_string(&d->w, "bin", bin->name);
-}
-
 void
 audit_trash_delete(struct broker *b, const struct queue *bin, uint64_t count)
 {
-    struct draft d;
-    begin_for_bin(b, &d, EVENT_TRASH_DELETE, bin, count);
-    finish(b, &d);
+    struct event_draft d;
+    event_begin_for_bin(b, &d, EVENT_TRASH_DELETE, bin, count);
+    event_finish(b, &d);
 }
 
 void
 audit_eviction(struct broker *b, uint64_t count, const struct eviction *first)
 {
-    struct draft d;
-    begin(b, &d, EVENT_TRASH_EVICT, NULL);
+    struct event_draft d;
+    event_begin(b, &d, EVENT_TRASH_EVICT, NULL);
     json_put_u64(&d.w, "count", count);
     if (first != NULL) {
         d.fields.queue = first->source;
@@ -807,51 +646,7 @@ audit_eviction(struct broker *b, uint64_t count, const struct eviction *first)
         json_put_string(&d.w, "bound", first->bound);
         json_put_u64(&d.w, "others", count - first->count);
     }
-    finish(b, &d);
-}
-
-/* The event omits the routing key, because every key that may see the source gets it. */
-void
-notify_unroutable_bin(struct broker *b, const struct queue *bin)
-{
-    struct draft d;
-    begin_for_bin(b, &d, EVENT_UNROUTABLE, bin, 1);
-    d.fields = (struct record_event){.at_ms = d.fields.at_ms,
-                                     .action = d.fields.action,
-                                     .queue = d.fields.queue,
-                                     .name = d.fields.name};
-    finish(b, &d);
-}
-
-/* A bin of the current millisecond waits for the next notification, which covers that millisecond. */
-void
-notify_ended_queues(struct broker *b)
-{
-    const struct stored_event *last = events_newest_in_series(
-        b->state, &(struct record_event){.action = EVENT_QUEUE_ENDED, .actor_kind = ACTOR_CLUSTER});
-    const struct queue *largest = NULL;
-    uint64_t count = 0;
-    if (last != NULL && b->clock.time_ms < last->fields.at_ms + ENDED_EVERY_MS)
-        return;
-    BIN_FOREACH (bin, b->state) {
-        if (bin->bin->cause != TRASH_ENDED || bin->counts.messages == 0 ||
-            (last != NULL && bin->created_ms < last->fields.at_ms))
-            continue;
-        if (bin->created_ms >= b->clock.time_ms) {
-            b->state->trash.is_changed = true;
-            continue;
-        }
-        count++;
-        if (largest == NULL || bin->counts.messages > largest->counts.messages)
-            largest = bin;
-    }
-    if (largest == NULL)
-        return;
-    struct draft d;
-    batch_begin(b, true);
-    begin_for_bin(b, &d, EVENT_QUEUE_ENDED, largest, largest->counts.messages);
-    json_put_u64(&d.w, "others", count - 1);
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
 void
@@ -861,19 +656,19 @@ audit_bulk(struct broker *b,
            bool is_by_text,
            uint64_t count)
 {
-    struct draft d;
+    struct event_draft d;
     if (q->bin != NULL) {
-        begin_for_bin(b, &d, EVENT_TRASH_DELETE, q, count);
+        event_begin_for_bin(b, &d, EVENT_TRASH_DELETE, q, count);
         put_choice(&d, bulk->key, bulk->reasons, is_by_text);
-        finish(b, &d);
+        event_finish(b, &d);
         return;
     }
     enum event_action purge = bulk->states == BULK_STATE_DEAD ? EVENT_DLQ_PURGE : EVENT_PURGE;
-    begin(b, &d, bulk->is_redrive ? EVENT_REDRIVE : purge, q);
+    event_begin(b, &d, bulk->is_redrive ? EVENT_REDRIVE : purge, q);
     json_put_u64(&d.w, "count", count);
     put_choice(&d, bulk->key, bulk->reasons, is_by_text);
-    put_unless_zero(&d, "to_ms", bulk->before_ms);
-    finish(b, &d);
+    event_put_unless_zero(&d, "to_ms", bulk->before_ms);
+    event_finish(b, &d);
 }
 
 void
@@ -882,21 +677,21 @@ audit_message(struct broker *b,
               enum event_action action,
               const struct uuid *message_id)
 {
-    struct draft d;
+    struct event_draft d;
     char id[UUID_TEXT_SIZE + 1] = "";
     uuid_format(message_id, id);
-    begin(b, &d, action, q);
+    event_begin(b, &d, action, q);
     json_put_string(&d.w, "id", id);
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
 void
 audit_skip(struct broker *b, const struct queue *q, uint64_t count)
 {
-    struct draft d;
-    begin(b, &d, EVENT_SKIP, q);
+    struct event_draft d;
+    event_begin(b, &d, EVENT_SKIP, q);
     json_put_u64(&d.w, "count", count);
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
 /* Attributes a task's end event, which is being built in d, to the actor that started
@@ -904,7 +699,7 @@ audit_skip(struct broker *b, const struct queue *q, uint64_t count)
  * found by searching for details with the same beginning. If the start event no longer
  * exists, the end event stays attributed to the cluster. */
 static void
-use_start_actor(const struct state *s, struct draft *d, uint64_t started_ms)
+use_start_actor(const struct state *s, struct event_draft *d, uint64_t started_ms)
 {
     const struct stored_event *e = events_newest(s);
     for (; e != NULL && e->fields.at_ms >= started_ms; e = events_prev(e)) {
@@ -925,11 +720,11 @@ audit_task(struct broker *b, const struct queue *q, const struct queue_task *tas
 {
     bool has_ended = task->state != TASK_RUNNING;
     char id[UUID_TEXT_SIZE + 1] = "";
-    struct draft d;
+    struct event_draft d;
     if (task->kind == TASK_DRY_REPLAY)
         return;
-    begin(b, &d, has_ended ? EVENT_TASK_END : EVENT_TASK_START, q);
-    set_topic(&d, subscription_of_task(b->state, q, task));
+    event_begin(b, &d, has_ended ? EVENT_TASK_END : EVENT_TASK_START, q);
+    event_set_topic(&d, subscription_of_task(b->state, q, task));
     uuid_format(&task->id, id);
     json_put_string(&d.w, "task", id);
     if (has_ended && b->actor.kind == ACTOR_CLUSTER)
@@ -940,9 +735,9 @@ audit_task(struct broker *b, const struct queue *q, const struct queue_task *tas
         json_put_u64(&d.w, "moved", task->moved);
     }
     json_put_u64(&d.w, "total", task->total);
-    put_unless_zero(&d, task->kind == TASK_IMPORT ? "shift_ms" : "from_ms", task->from_ms);
+    event_put_unless_zero(&d, task->kind == TASK_IMPORT ? "shift_ms" : "from_ms", task->from_ms);
     json_put_u64(&d.w, "to_ms", task->before_ms);
-    put_unless_zero(&d, "rate", task->rate);
+    event_put_unless_zero(&d, "rate", task->rate);
     put_choice(&d, slice_of(task->key, task->key_size), task->reasons, is_by_text);
     if (task->scope != PROMOTE_ANY)
         json_put_string(&d.w, "scope", task->scope == PROMOTE_DELAYED ? "delayed" : "retrying");
@@ -950,153 +745,27 @@ audit_task(struct broker *b, const struct queue *q, const struct queue_task *tas
         json_put_string(&d.w, task->kind == TASK_RESTORE ? "source" : "target", task->target_name);
     if (task->state == TASK_FAILED)
         json_put_string(&d.w, "failure", failure_text(task->failure));
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
-/* --- Archive trims and notifications --- */
-
-void
-broker_notify_leader(
-    struct broker *b, uint64_t previous, uint64_t term, const char *reason, uint64_t leaderless_ms)
-{
-    struct draft d;
-    broker_set_actor(b, NULL);
-    batch_begin(b, true);
-    begin(b, &d, EVENT_LEADER, NULL);
-    json_put_u64(&d.w, "node", b->state->epoch_leader);
-    json_put_u64(&d.w, "previous", previous);
-    json_put_u64(&d.w, "term", term);
-    json_put_string(&d.w, "reason", reason);
-    json_put_u64(&d.w, "leaderless_ms", leaderless_ms);
-    put_unless_zero(&d, OUTAGE_DETAIL, outage_start_ms(b, leaderless_ms));
-    finish(b, &d);
-}
+/* --- Archives and backlogs --- */
 
 void
 audit_trim(struct broker *b, const struct queue *q, enum event_action action, uint64_t size_bytes)
 {
-    struct draft d;
-    begin(b, &d, action, q);
+    struct event_draft d;
+    event_begin(b, &d, action, q);
     json_put_u64(&d.w, "bytes", size_bytes);
     json_put_u64(&d.w, "since_ms", q->topic->since_ms);
-    finish(b, &d);
+    event_finish(b, &d);
 }
 
 void
 audit_backlog_drop(struct broker *b, const struct queue *q, uint64_t recovered, uint64_t dropped)
 {
-    struct draft d;
-    begin(b, &d, EVENT_BACKLOG_DROP, q);
+    struct event_draft d;
+    event_begin(b, &d, EVENT_BACKLOG_DROP, q);
     json_put_u64(&d.w, "count", dropped);
     json_put_u64(&d.w, "recovered", recovered);
-    finish(b, &d);
-}
-
-static uint64_t
-interval_ms(const struct queue *q)
-{
-    return 1000 * q->settings[SETTING_NOTIFICATION_INTERVAL_SECS];
-}
-
-/* Returns when the next notification of one kind is due, given the number of unreported items, the
- * time of the previous notification and the length of its burst. Returns UINT64_MAX if there is
- * nothing to report. */
-static uint64_t
-due_ms(const struct queue *q, uint64_t unreported, uint64_t notified_ms, uint8_t burst)
-{
-    uint64_t pause_ms = burst < BURST_MAX ? (uint64_t)burst * BURST_STEP_MS : UINT64_MAX;
-    return unreported == 0 ? UINT64_MAX : notified_ms + min_u64(pause_ms, interval_ms(q));
-}
-
-/* Returns true if a notification is due now, and then counts it in *burst. */
-static bool
-take_turn(const struct broker *b,
-          const struct queue *q,
-          uint64_t unreported,
-          uint64_t notified_ms,
-          uint8_t *burst)
-{
-    if (due_ms(q, unreported, notified_ms, *burst) > b->clock.time_ms)
-        return false;
-    *burst = (uint8_t)(excess_u64(*burst, (b->clock.time_ms - notified_ms) / interval_ms(q)) + 1);
-    return true;
-}
-
-/* Returns the number of messages that the subscriptions of q have missed. */
-static uint64_t
-count_missed(const struct state *s, const struct queue *q)
-{
-    uint64_t missed = 0;
-    const struct subscription *sub = subscription_first_of(s, slice_from_text(q->name));
-    for (; sub != NULL; sub = subscription_next_of(sub))
-        missed += sub->fields.position.missed;
-    return missed;
-}
-
-/* If only a policy has made a queue temporary, the problem messages-dropped still reports it. */
-static bool
-expects_expiry(const struct queue *q)
-{
-    return q->is_transient || drops_are_expected(q);
-}
-
-static uint64_t
-unreported_expired(const struct queue *q)
-{
-    uint64_t count = q->ledger.removed[REMOVED_EXPIRED_UNDELIVERED] - q->notified.expired_total;
-    return count > 0 && expects_expiry(q) ? 0 : count;
-}
-
-static uint64_t
-unreported_dead(const struct leader_queue *lq)
-{
-    const struct queue *q = lq->queue;
-    return q->notified.dead_since + min_u64(lq->forward.unreported, q->counts.dead);
-}
-
-void
-notifications_schedule(struct broker *b, struct leader_queue *lq)
-{
-    const struct queue *q = lq->queue;
-    const struct notified *n = &q->notified;
-    uint64_t dead_ms = due_ms(q, unreported_dead(lq), n->dead_ms, lq->bursts.dead);
-    uint64_t missed_ms = due_ms(q, n->missed_since, n->missed_ms, lq->bursts.missed);
-    uint64_t expired_ms = due_ms(q, unreported_expired(q), n->expired_ms, lq->bursts.expired);
-    uint64_t at_ms = min_u64(min_u64(dead_ms, missed_ms), expired_ms);
-    if (at_ms != UINT64_MAX)
-        timer_set(b, queue_timer(lq, TIMER_NOTIFICATION), at_ms);
-}
-
-static void
-add_notification(struct broker *b,
-                 const struct queue *q,
-                 enum event_action action,
-                 uint64_t count,
-                 uint64_t total)
-{
-    struct draft d;
-    batch_begin(b, true);
-    begin(b, &d, action, q);
-    json_put_u64(&d.w, "count", count);
-    json_put_u64(&d.w, "total", total);
-    if (action == EVENT_DEAD_LETTERS && queue_dead_route(q, DEAD_NACK).form == DEAD_TO_EXCHANGE)
-        json_put_bool(&d.w, "forwards", true);
-    finish(b, &d);
-}
-
-void
-notifications_send(struct broker *b, struct leader_queue *lq)
-{
-    const struct queue *q = lq->queue;
-    if (take_turn(b, q, unreported_dead(lq), q->notified.dead_ms, &lq->bursts.dead)) {
-        add_notification(b, q, EVENT_DEAD_LETTERS, unreported_dead(lq),
-                         queue_dead_letters(b->state, q));
-        lq->forward.unreported = 0;
-    }
-    if (take_turn(b, q, q->notified.missed_since, q->notified.missed_ms, &lq->bursts.missed))
-        add_notification(b, q, EVENT_MISSED, q->notified.missed_since, count_missed(b->state, q));
-    if (take_turn(b, q, unreported_expired(q), q->notified.expired_ms, &lq->bursts.expired))
-        add_notification(b, q, EVENT_EXPIRED, unreported_expired(q),
-                         q->ledger.removed[REMOVED_EXPIRED_UNDELIVERED]);
-    notifications_schedule(b, lq);
+    event_finish(b, &d);
 }

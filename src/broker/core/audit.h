@@ -11,8 +11,6 @@
 
 struct broker;
 struct eviction;
-struct leader_queue;
-
 struct subscription;
 
 /* Sets the current actor to a copy of actor, or to the cluster if actor is NULL.
@@ -39,11 +37,6 @@ uint64_t broker_audit_node(struct broker *b, const struct node_event *event);
 
 /* Works like broker_audit_node(), for a step of cluster time that an operator requested. */
 uint64_t broker_audit_step_time(struct broker *b, uint64_t step_ms);
-
-/* Adds the notification that this node has replaced the node `previous` as the leader, after it
- * has known none for leaderless_ms. */
-void broker_notify_leader(
-    struct broker *b, uint64_t previous, uint64_t term, const char *reason, uint64_t leaderless_ms);
 
 /* Adds an audit event which records that the access key `id` was exported with its
  * secrets. The broker must be leading, and the reply to the export must wait for
@@ -113,15 +106,6 @@ audit_trim(struct broker *b, const struct queue *q, enum event_action action, ui
 void
 audit_backlog_drop(struct broker *b, const struct queue *q, uint64_t recovered, uint64_t dropped);
 
-/* Sets the queue's notification timer if there is something to report to operators: new
- * dead letters, messages that expired undelivered, or topic messages that a subscription
- * missed because they left the archive first.
- * The first notification is due immediately, and the next ones follow within seconds. If the
- * queue keeps failing, they are aggregated into one per notification-interval-secs. */
-void notifications_schedule(struct broker *b, struct leader_queue *lq);
-/* Adds the notifications that are due when TIMER_NOTIFICATION fires. */
-void notifications_send(struct broker *b, struct leader_queue *lq);
-
 /* Records a command that changes or runs a schedule of q. */
 void audit_schedule(struct broker *b,
                     const struct queue *q,
@@ -133,13 +117,5 @@ void audit_trash_delete(struct broker *b, const struct queue *bin, uint64_t coun
 
 /* Records that bounds have deleted `count` purged or deleted messages. `first` may be NULL. */
 void audit_eviction(struct broker *b, uint64_t count, const struct eviction *first);
-
-/* Adds the notification msg.unroutable about the first message of a series, as an action of the
- * cluster. */
-void notify_unroutable_bin(struct broker *b, const struct queue *bin);
-
-/* Adds the notification queue.ended if bins have unreported messages of ended queues, and the last
- * such notification is at least an hour old. */
-void notify_ended_queues(struct broker *b);
 
 #endif

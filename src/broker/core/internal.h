@@ -133,7 +133,7 @@ struct leader_queue {
     struct rejection rejection;
 
     /* These modules need only one member, or have a small one that shares a word with others. */
-    /* The length of the current burst of each kind of notification (broker/core/audit.h). */
+    /* The length of the current burst of each kind of notification (core/notifications.h). */
     struct {
         uint8_t dead, missed, expired;
     } bursts;

@@ -9,8 +9,8 @@
 #include "base/mem.h"
 #include "broker/backlog/backlog_reader.h"
 #include "broker/backlog/page_records.h"
-#include "broker/core/audit.h"
 #include "broker/core/internal.h"
+#include "broker/core/notifications.h"
 #include "broker/delivery/expiry.h"
 #include "broker/delivery/withdraw.h"
 

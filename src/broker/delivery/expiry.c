@@ -3,8 +3,8 @@
 
 #include "broker/backlog/delay.h"
 #include "broker/backlog/wakeups.h"
-#include "broker/core/audit.h"
 #include "broker/core/internal.h"
+#include "broker/core/notifications.h"
 #include "broker/delivery/requeue.h"
 #include "broker/delivery/withdraw.h"
 #include "queue/message/requeue.h"

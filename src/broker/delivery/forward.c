@@ -6,9 +6,9 @@
 #include "broker/delivery/forward.h"
 
 #include "base/mem.h"
-#include "broker/core/audit.h"
 #include "broker/core/internal.h"
 #include "broker/core/lifetime.h"
+#include "broker/core/notifications.h"
 #include "broker/core/upcalls.h"
 #include "broker/delivery/forwarded.h"
 #include "broker/delivery/trim.h"

@@ -3,9 +3,9 @@
 
 #include "base/limits.h"
 #include "broker/consumer/receive_attempts.h"
-#include "broker/core/audit.h"
 #include "broker/core/internal.h"
 #include "broker/core/leader_queue.h"
+#include "broker/core/notifications.h"
 #include "broker/delivery/backlog_expiry.h"
 #include "broker/delivery/dispatch.h"
 #include "broker/delivery/expiry.h"

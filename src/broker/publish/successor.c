@@ -2,8 +2,8 @@
 #include "broker/publish/successor.h"
 
 #include "broker/backlog/wakeups.h"
-#include "broker/core/audit.h"
 #include "broker/core/internal.h"
+#include "broker/core/notifications.h"
 #include "broker/delivery/forwarded.h"
 #include "broker/publish/publish.h"
 #include "broker/tenant/publish_rate.h"

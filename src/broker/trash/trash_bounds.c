@@ -3,8 +3,8 @@
 
 #include "base/mem.h"
 #include "broker/backlog/page_records.h"
-#include "broker/core/audit.h"
 #include "broker/core/internal.h"
+#include "broker/core/notifications.h"
 #include "broker/lifecycle/grants.h"
 #include "queue/tenant/access.h"
 #include "queue/topic/subscription.h"

@@ -1,8 +1,8 @@
 /* A bin's note is renewed at most once a second, so a flood adds few records. */
 #include "broker/publish/trash/unroutable_report.h"
 
-#include "broker/core/audit.h"
 #include "broker/core/internal.h"
+#include "broker/core/notifications.h"
 #include "filter/bindings.h"
 #include "queue/trash/bin_notes.h"
 #include "queue/trash/ended_routes.h"

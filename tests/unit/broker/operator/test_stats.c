@@ -1,5 +1,4 @@
 /* Tests how statistics and usage rows are stored, sealed, read and expired. */
-#include "broker/core/audit.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/support/api_helpers.h"
 
@@ -7,6 +6,7 @@
 #include "broker/backlog/segment_recovery.h"
 #include "broker/client/admin.h"
 #include "broker/core/internal.h"
+#include "broker/core/notifications.h"
 #include "broker/operator/stats.h"
 #include "broker/operator/stats_query.h"
 #include "broker/operator/stats_series.h"
