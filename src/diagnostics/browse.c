@@ -152,7 +152,7 @@ passes_filter(const struct broker *b, const struct bulk *filter, const struct me
                                      .reasons = filter->reasons,
                                      .before_ms = filter->before_ms,
                                      .key = filter->key};
-    if (filter->is_forwarded && !origin_matches(m, filter->origin))
+    if (filter->operation == BULK_REDRIVE_FORWARDED && !origin_matches(m, filter->origin))
         return false;
     return bulk_matches(&rule, m) && msg_history_has_text(m, filter->text) &&
            match_message(b, &filter->match, m);

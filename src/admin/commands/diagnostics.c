@@ -669,9 +669,9 @@ handle_msg_search(struct command *command)
         command_fail(command, EXIT_USAGE, "%s", wrong);
         return;
     }
-    struct bulk filter = {.states =
-                              search.state == BROWSE_DEAD ? BULK_STATE_DEAD : BULK_STATE_WAITING,
-                          .is_forwarded = command_filters_origin(command)};
+    struct bulk filter = {
+        .states = search.state == BROWSE_DEAD ? BULK_STATE_DEAD : BULK_STATE_WAITING,
+        .operation = command_filters_origin(command) ? BULK_REDRIVE_FORWARDED : BULK_PURGE};
     struct filter_storage storage;
     if (!command_read_bulk_filter(command, &filter, &storage))
         return;

@@ -77,7 +77,7 @@ static bool
 expire(struct broker *b, struct leader_queue *lq, struct bulk *bulk)
 {
     struct bulk_result result;
-    bulk->is_expiry = true;
+    bulk->operation = BULK_EXPIRY;
     enum status status = bulk_execute(b, lq, bulk, false, &result);
     /* Expiry cannot fail, because it is allowed even on a full disk. */
     assert(status == ST_OK);

@@ -95,7 +95,7 @@ struct search {
 static bool
 would_move(const struct search *search, const struct message *m)
 {
-    const struct queue *to = state_queue(search->b->state, search->bulk->move_to);
+    const struct queue *to = state_queue(search->b->state, search->bulk->target);
     bool stays_dead = to != NULL && message_returns_dead(m, to);
     bool moves = to != NULL && m->fields.durability > 0 && !m->is_damaged &&
                  (stays_dead || !job_index_is_taken(to, m));
@@ -128,7 +128,7 @@ add_match_cb(void *ctx, struct message *m)
         (search->has_budget && !match_budget_admits(&search->budget, m)))
         return SCAN_STOP;
     bool is_match = bulk_matches(&found->fields, m) && leader_selects(search->b, found, m);
-    if (is_match && search->bulk->is_forwarded) {
+    if (is_match && search->bulk->operation == BULK_REDRIVE_FORWARDED) {
         bool is_selected = origin_matches(m, search->bulk->origin);
         is_match = is_selected && !m->is_damaged &&
                    forwarded_may_return(search->b, search->bulk->credential,
@@ -136,9 +136,9 @@ add_match_cb(void *ctx, struct message *m)
         /* These dead letters stay too. The reply states a different reason for them. */
         search->result->taken += is_selected && !is_match;
     }
-    if (is_match && search->bulk->is_promotion)
+    if (is_match && search->bulk->operation == BULK_PROMOTION)
         is_match = would_promote(search, m);
-    if (is_match && search->bulk->move_to != 0)
+    if (is_match && search->bulk->operation == BULK_MOVE)
         is_match = would_move(search, m);
     if (is_match && found->fields.is_redrive &&
         job_index_is_taken(search->found[IN_QUEUE].lq->queue, m)) {
@@ -153,7 +153,8 @@ add_match_cb(void *ctx, struct message *m)
         if (search->code != FAILURE_NONE)
             return SCAN_STOP;
     }
-    if (is_match && (found->fields.is_redrive || search->bulk->is_forwarded) &&
+    if (is_match &&
+        (found->fields.is_redrive || search->bulk->operation == BULK_REDRIVE_FORWARDED) &&
         trim_may_expire(
             found->fields.is_redrive ? search->found[IN_QUEUE].lq->queue : origin_queue(m), m)) {
         search->result->may_expire = true;
@@ -194,12 +195,12 @@ find_matches(struct broker *b,
                             .bulk = bulk};
     struct uuid after = bulk->only != NULL ? *bulk->only : bulk->after;
     bool has_after = bulk->only != NULL ? scan_step_id(&after, true) : bulk->has_after;
-    range.is_resident_only = bulk->is_expiry || bulk->only != NULL;
+    range.is_resident_only = bulk->operation == BULK_EXPIRY || bulk->only != NULL;
     range.after = has_after ? &after : NULL;
     range.last = &result->last;
-    range.min_ready_ms = bulk->is_promotion ? b->clock.time_ms + 1 : 0;
+    range.min_ready_ms = bulk->operation == BULK_PROMOTION ? b->clock.time_ms + 1 : 0;
     range.may_page_in = !is_dry;
-    range.need = bulk->is_redrive ? MEMORY_STORE : MEMORY_DELETE;
+    range.need = bulk->operation == BULK_REDRIVE ? MEMORY_STORE : MEMORY_DELETE;
     struct scan_progress progress;
     const struct queue *q = found[IN_QUEUE].lq->queue;
     uint64_t paged = q->counts.paged + range.queue->counts.paged;
@@ -212,7 +213,8 @@ find_matches(struct broker *b,
                : search.code == FAILURE_MAY_EXPIRE   ? ST_CONFLICT
                                                      : ST_RANGE;
     /* If the second of two copies with one id did not fit into memory, the next step visits both. */
-    bool is_split = bulk->is_redrive && !is_dry && result->count > 0 && result->has_more &&
+    bool is_split = bulk->operation == BULK_REDRIVE && !is_dry && result->count > 0 &&
+                    result->has_more &&
                     uuid_compare(&found[IN_QUEUE].fields.last, &result->seen) > 0;
     if (status != ST_OK || (!is_split && q->counts.paged + range.queue->counts.paged == paged))
         return status;
@@ -251,8 +253,7 @@ is_unfiltered(const struct bulk *bulk)
 static bool
 purges_all(const struct bulk *bulk)
 {
-    return !bulk->is_redrive && !bulk->is_expiry && !bulk->is_forwarded && !bulk->is_promotion &&
-           bulk->move_to == 0 && is_unfiltered(bulk);
+    return bulk->operation == BULK_PURGE && is_unfiltered(bulk);
 }
 
 bool
@@ -264,9 +265,9 @@ bulk_is_final(const struct bulk *bulk)
 static enum removal_reason
 removal_of(const struct queue *q, const struct bulk *bulk)
 {
-    if (bulk->is_expiry)
+    if (bulk->operation == BULK_EXPIRY)
         return REMOVED_EXPIRED;
-    return bulk->is_redrive || bulk_is_final(bulk) || !trash_accepts(q, TRASH_PURGED)
+    return bulk->operation == BULK_REDRIVE || bulk_is_final(bulk) || !trash_accepts(q, TRASH_PURGED)
                ? REMOVED_DELETED
                : REMOVED_PURGED;
 }
@@ -424,20 +425,20 @@ apply_found(struct broker *b,
     struct queue *q = found->lq->queue;
     uint64_t dead = q->counts.dead;
     if (found->count > 0)
-        decide(b, found->lq, found, !bulk->is_expiry);
+        decide(b, found->lq, found, bulk->operation != BULK_EXPIRY);
     else if (dropped > 0)
         batch_begin(b, true); /* A page-in may have closed the batch that dropped the segments. */
     /* Of several matches with one job id, only the first was redriven. */
-    uint64_t changed = bulk->is_redrive ? dead - q->counts.dead : found->count;
+    uint64_t changed = bulk->operation == BULK_REDRIVE ? dead - q->counts.dead : found->count;
     uint64_t count = changed + dropped;
     result->count = result->count - found->count + count;
-    result->taken += bulk->is_redrive ? found->count - changed : 0;
+    result->taken += bulk->operation == BULK_REDRIVE ? found->count - changed : 0;
     if (count == 0)
         return;
-    if (!bulk->is_expiry)
+    if (bulk->operation != BULK_EXPIRY)
         audit_bulk(b, q, &found->fields, found->text != NULL || message_match_is_set(found->match),
                    count);
-    if (bulk->is_redrive) {
+    if (bulk->operation == BULK_REDRIVE) {
         q->totals.redriven += count;
         lifetime_note_use(b, found->lq);
     }
@@ -455,28 +456,31 @@ run_step(struct broker *b,
 {
     const struct queue *q = range->source != NULL ? range->source : range->queue;
     const unsigned places = range->source != NULL ? PLACES : 1;
-    struct found found[PLACES] = {{.lq = leader_queue_use(q),
-                                   .fields = {.states = bulk->states,
-                                              .reasons = bulk->reasons,
-                                              .is_redrive = bulk->is_redrive,
-                                              .removal = (uint8_t)removal_of(q, bulk),
-                                              .before_ms = bulk->before_ms,
-                                              .key = bulk->key},
-                                   .text = bulk->text,
-                                   .match = &bulk->match,
-                                   .as_of = bulk->as_of,
-                                   .includes_lag = purges_all(bulk) || bulk->is_promotion}};
+    struct found found[PLACES] = {
+        {.lq = leader_queue_use(q),
+         .fields = {.states = bulk->states,
+                    .reasons = bulk->reasons,
+                    .is_redrive = bulk->operation == BULK_REDRIVE,
+                    .removal = (uint8_t)removal_of(q, bulk),
+                    .before_ms = bulk->before_ms,
+                    .key = bulk->key},
+         .text = bulk->text,
+         .match = &bulk->match,
+         .as_of = bulk->as_of,
+         .includes_lag = purges_all(bulk) || bulk->operation == BULK_PROMOTION}};
     if (range->source != NULL) {
         found[IN_DLQ] = found[IN_QUEUE];
         found[IN_DLQ].lq = leader_queue_use(range->queue);
         found[IN_DLQ].source = q;
         found[IN_DLQ].fields.states =
-            BULK_STATE_WAITING | (bulk->is_redrive ? 0 : BULK_STATE_IN_FLIGHT);
+            BULK_STATE_WAITING | (bulk->operation == BULK_REDRIVE ? 0 : BULK_STATE_IN_FLIGHT);
     }
-    if (is_dry && (purges_all(bulk) || (bulk->is_promotion && is_unfiltered(bulk))) &&
+    if (is_dry &&
+        (purges_all(bulk) || (bulk->operation == BULK_PROMOTION && is_unfiltered(bulk))) &&
         !bulk->has_after && !bulk->has_last && q->counts.paged > 0 && range->source == NULL) {
-        result->count = bulk->is_promotion ? count_delayed(b, found[IN_QUEUE].lq, bulk->scope)
-                                           : count_in_states(&q->counts, bulk->states);
+        result->count = bulk->operation == BULK_PROMOTION
+                            ? count_delayed(b, found[IN_QUEUE].lq, bulk->scope)
+                            : count_in_states(&q->counts, bulk->states);
         result->seen = result->last;
         return ST_OK;
     }
@@ -556,11 +560,12 @@ bulk_execute(struct broker *b,
              bool is_dry,
              struct bulk_result *ret_result)
 {
-    assert(!bulk->is_redrive || bulk->states == BULK_STATE_DEAD);
-    assert(!(bulk->is_forwarded || bulk->is_promotion) || is_dry);
+    assert(bulk->operation != BULK_REDRIVE || bulk->states == BULK_STATE_DEAD);
+    assert(bulk->operation <= BULK_REDRIVE || is_dry);
     struct scan_range range = {.queue = lq->queue, .is_dead = bulk->states == BULK_STATE_DEAD};
     /* Automatic expiry ignores the dead-letter queue, which has its own retention. */
-    if (range.is_dead && !bulk->is_expiry && !bulk->spares_dlq && (is_dry || !bulk->is_redrive))
+    if (range.is_dead && bulk->operation != BULK_EXPIRY && !bulk->spares_dlq &&
+        (is_dry || bulk->operation != BULK_REDRIVE))
         range = scan_range_of_all_dead(b->state, lq->queue);
     if ((queue_is_frozen(lq->queue) || queue_is_frozen(range.queue)) && !is_dry)
         return ST_CLOSED;
@@ -625,7 +630,7 @@ broker_redrive(struct broker *b,
         return ST_CORRUPT;
     if (job_index_is_taken(q, m))
         return ST_EXISTS;
-    struct bulk bulk = {.is_redrive = true,
+    struct bulk bulk = {.operation = BULK_REDRIVE,
                         .states = BULK_STATE_DEAD,
                         .forbids_expiry = forbids_expiry,
                         .only = id};

@@ -11,31 +11,33 @@ struct broker;
 struct leader_queue;
 struct queue_spec;
 
-/* Selects the messages for a bulk redrive or purge. They must match the filters and
- * have ids above `after` and at most `last`. If only `states` is set, all messages in
- * those states are selected. */
+/* What a bulk operation does with its messages. */
+enum bulk_operation {
+    BULK_PURGE,
+    BULK_EXPIRY,  /* Automatic expiry, which is not audited and selects only resident messages. */
+    BULK_REDRIVE, /* Requires BULK_STATE_DEAD. */
+    /* A task does the remaining operations, so broker_bulk() only counts for them in a dry run. */
+    BULK_PROMOTION,
+    BULK_MOVE,
+    BULK_REDRIVE_FORWARDED, /* Returns forwarded dead letters (queue/message/origin.h). */
+};
+
+/* Describes a bulk operation and selects its messages. They must match the filters and
+ * have ids above `after` and at most `last`. If only `states` is set, the operation purges all
+ * messages in those states. */
 struct bulk {
-    bool is_redrive; /* False for a purge. A redrive requires BULK_STATE_DEAD. */
-    uint8_t states;  /* A mask of BULK_STATE values (queue/message/bulk.h). */
+    enum bulk_operation operation;
+    uint8_t states; /* A mask of BULK_STATE values (queue/message/bulk.h). */
     uint8_t reasons;
-    /* If set, only the delayed messages in `scope` match. broker_bulk() supports this only in a dry
-     * run, which counts for a TASK_PROMOTE. */
-    bool is_promotion;
-    enum promote_scope scope;
-    /* True for automatic expiry, which is not audited and selects only resident
-     * messages. */
-    bool is_expiry;
-    bool spares_dlq; /* If set, only the dead letters in the queue itself are selected. */
-    /* If set, only forwarded dead letters match (queue/message/origin.h), and only those of `origin`
-     * unless that is empty. broker_bulk() supports this only in a dry run, which counts the messages
-     * that a redrive with `credential` would return. */
-    bool is_forwarded;
+    enum promote_scope scope; /* The delayed messages that BULK_PROMOTION selects. */
+    bool spares_dlq;          /* If set, only the dead letters in the queue itself are selected. */
+    /* BULK_REDRIVE_FORWARDED selects only the dead letters of `origin` unless that is empty, and only
+     * those that a redrive with `credential` would return. */
     struct slice origin;
     struct credential credential;
     /* If set, a redrive stops before a message for which trim_may_expire() is true. */
     bool forbids_expiry;
-    /* If not 0, the operation is the dry run of a move to the queue with this number. */
-    uint64_t move_to;
+    uint64_t target; /* The number of the queue to which BULK_MOVE moves. */
     bool has_after;
     bool has_last;
     struct uuid after;

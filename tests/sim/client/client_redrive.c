@@ -36,7 +36,7 @@ redrive(struct sim *s, struct sim_node *n, const struct known *m, uint64_t *ret_
 {
     struct broker *b = replica_broker(n->replica);
     struct slice name = slice_from_text("demo");
-    struct bulk bulk = {.is_redrive = true,
+    struct bulk bulk = {.operation = BULK_REDRIVE,
                         .states = BULK_STATE_DEAD,
                         .has_after = true,
                         .has_last = true,

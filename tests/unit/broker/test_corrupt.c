@@ -189,7 +189,7 @@ END_TEST
 
 START_TEST(a_bulk_redrive_skips_corrupt_dead_letters_on_every_node)
 {
-    struct bulk bulk = {.is_redrive = true, .states = BULK_STATE_DEAD};
+    struct bulk bulk = {.operation = BULK_REDRIVE, .states = BULK_STATE_DEAD};
     struct bulk_result result;
     apply_publish(4, 0, true);
     apply_publish(5, 0, false);

@@ -110,7 +110,7 @@ START_TEST(dead_letters_are_paged_out_and_need_memory_for_a_redrive)
     ck_assert_uint_gt(demo()->counts.paged_dead, 45);
     ck_assert_uint_eq(request_messages(&w, API_RECEIVE, 1).waited_ms, 0);
 
-    const struct bulk redrive = {.is_redrive = true, .states = BULK_STATE_DEAD};
+    const struct bulk redrive = {.operation = BULK_REDRIVE, .states = BULK_STATE_DEAD};
     struct bulk_result result;
     broker_set_memory(w.b, false);
     enum status status;

@@ -123,12 +123,12 @@ static const struct {
 static enum term
 find_term(const struct bulk *bulk, const char *pair)
 {
-    bool is_dead = bulk->states == BULK_STATE_DEAD || bulk->is_forwarded;
+    bool is_dead = bulk->states == BULK_STATE_DEAD || bulk->operation == BULK_REDRIVE_FORWARDED;
     enum term term = 0;
     while (term < TERM_COUNT && strncmp(pair, TERMS[term].prefix, strlen(TERMS[term].prefix)) != 0)
         term++;
-    bool applies = term == TERM_STATE                          ? bulk->is_promotion
-                   : term == TERM_ORIGIN                       ? bulk->is_forwarded
+    bool applies = term == TERM_STATE    ? bulk->operation == BULK_PROMOTION
+                   : term == TERM_ORIGIN ? bulk->operation == BULK_REDRIVE_FORWARDED
                    : term == TERM_REASON || term == TERM_OLDER ? is_dead
                                                                : term != TERM_COUNT;
     return applies && pair[strlen(TERMS[term].prefix)] != '\0' ? term : TERM_COUNT;
@@ -172,10 +172,10 @@ allowed_terms(const struct bulk *bulk)
     if (bulk->states == BULK_STATE_DEAD)
         return "reason=nack|moved|damaged|attempts|expired|maxlen, "
                "older=DURATION, " FILTER_COMMON_TERMS " and text=TEXT, where text= must be last";
-    if (bulk->is_forwarded)
+    if (bulk->operation == BULK_REDRIVE_FORWARDED)
         return "origin=QUEUE, reason=nack|attempts|expired|maxlen, "
                "older=DURATION, " FILTER_COMMON_TERMS;
-    if (bulk->is_promotion)
+    if (bulk->operation == BULK_PROMOTION)
         return "state=delayed|retrying, " FILTER_COMMON_TERMS
                " and text=TEXT, where text= must be last";
     return FILTER_COMMON_TERMS;
@@ -193,7 +193,7 @@ read_filter(struct command *command, struct bulk *bulk, const char *pair, unsign
         return false;
     }
     /* Two reasons are needed to tell the failures among forwarded messages from due work. */
-    bool may_repeat = term == TERM_REASON && bulk->is_forwarded;
+    bool may_repeat = term == TERM_REASON && bulk->operation == BULK_REDRIVE_FORWARDED;
     if ((*seen & 1u << term) != 0 && !may_repeat) {
         command_fail(command, EXIT_USAGE, "--filter contains %s twice", TERMS[term].prefix);
         return false;
@@ -237,7 +237,7 @@ command_read_bulk_filter(struct command *command, struct bulk *bulk, struct filt
         return false;
     }
     memcpy(storage->terms, filter, strlen(filter) + 1);
-    bool has_texts = bulk->states == BULK_STATE_DEAD || bulk->is_promotion;
+    bool has_texts = bulk->states == BULK_STATE_DEAD || bulk->operation == BULK_PROMOTION;
     const char *text = has_texts ? option_filter_text(storage->terms) : NULL;
     if (text != NULL) {
         storage->text = slice_from_text(text + strlen(FILTER_TEXT));
@@ -256,8 +256,10 @@ command_read_bulk_filter(struct command *command, struct bulk *bulk, struct filt
 static void
 reply(struct command *command, const struct bulk_context *context)
 {
-    bool is_redrive = context->bulk.is_redrive || context->bulk.is_forwarded;
-    const char *verb = is_redrive ? "redriven" : context->bulk.is_promotion ? "promoted" : "purged";
+    bool is_forwarded = context->bulk.operation == BULK_REDRIVE_FORWARDED;
+    bool is_promotion = context->bulk.operation == BULK_PROMOTION;
+    bool is_redrive = context->bulk.operation == BULK_REDRIVE || is_forwarded;
+    const char *verb = is_redrive ? "redriven" : is_promotion ? "promoted" : "purged";
     struct json_writer w = command_begin_json(command);
     json_put_string(&w, "queue", context->queue);
     json_put_u64(&w, verb, context->done);
@@ -265,7 +267,7 @@ reply(struct command *command, const struct bulk_context *context)
     json_put_bool(&w, "dry_run", context->is_dry);
     if (context->is_dry)
         command_put_as_of(&w, &context->as_of);
-    if (context->bulk.is_forwarded)
+    if (is_forwarded)
         json_put_bool(&w, "forwarded", true);
     bytes_printf(&command->text, "%s%s: %llu message%s in queue %s",
                  context->is_dry ? "would be " : "", verb, (unsigned long long)context->done,
@@ -282,24 +284,23 @@ reply(struct command *command, const struct bulk_context *context)
     }
     if (context->taken > 0) {
         json_put_u64(&w, "remaining", context->taken);
-        bytes_printf(
-            &command->text, "; remaining: %llu dead %s", (unsigned long long)context->taken,
-            context->bulk.is_forwarded ? UNRETURNED_TEXT : "with the job id of a pending job");
+        bytes_printf(&command->text, "; remaining: %llu dead %s",
+                     (unsigned long long)context->taken,
+                     is_forwarded ? UNRETURNED_TEXT : "with the job id of a pending job");
     }
     if (context->lag > 0) {
         json_put_u64(&w, "remaining_archived", context->lag);
         bytes_printf(&command->text, "; %s %llu not yet read from a topic's archive",
-                     context->bulk.is_promotion ? "also the delayed ones among" : "remaining:",
+                     is_promotion ? "also the delayed ones among" : "remaining:",
                      (unsigned long long)context->lag);
     }
     const struct state *s = command_state(command);
     const struct queue *q = state_queue_by_name(s, slice_from_text(context->queue));
     if (q != NULL && is_redrive)
-        command_put_redrive_note(command, &w, q, context->bulk.is_forwarded,
-                                 context->done + context->taken == 0);
+        command_put_redrive_note(command, &w, q, is_forwarded, context->done + context->taken == 0);
     else if (q != NULL && context->bulk.states == BULK_STATE_DEAD)
         dead_letters_report_left(s, q, &w, "; ", &command->text);
-    if (!is_redrive && !context->bulk.is_promotion)
+    if (!is_redrive && !is_promotion)
         command_put_outlook(command, &w, &context->removal, context->done + context->in_trash.count,
                             context->skipped);
     if (context->is_dry && context->may_expire)
@@ -358,7 +359,7 @@ step_done_cb(struct command *command)
     if (!result->has_more || (!context->is_all && context->left == 0)) {
         if (context->is_dry && !context->is_all && context->left == 0)
             context->as_of.last = scan_copy_bound(&result->last_match, true);
-        if (context->bulk.move_to != 0)
+        if (context->bulk.operation == BULK_MOVE)
             reply_dry_move(command, context);
         else if (context->in_trash.done_cb != NULL)
             command_search_bins(command);
@@ -375,7 +376,8 @@ step_done_cb(struct command *command)
 static bool
 is_undoable_purge(const struct bulk_context *context)
 {
-    return !context->is_dry && !context->bulk.is_redrive && context->removal.cause == TRASH_PURGED;
+    return !context->is_dry && context->bulk.operation != BULK_REDRIVE &&
+           context->removal.cause == TRASH_PURGED;
 }
 
 static void
@@ -456,7 +458,7 @@ context_new(struct command *command, const struct queue *q, struct bulk bulk)
     context->is_dry = o->is_dry_run;
     (void)snprintf(context->queue, sizeof context->queue, "%s", q->name);
     context->number = q->number;
-    context->may_expire = bulk.is_promotion && trim_may_expire(q, NULL);
+    context->may_expire = bulk.operation == BULK_PROMOTION && trim_may_expire(q, NULL);
     if (o->as_of != NULL && !command_read_as_of(command, q, &context->as_of))
         return NULL;
     if (o->is_dry_run)
@@ -465,7 +467,8 @@ context_new(struct command *command, const struct queue *q, struct bulk bulk)
         context->bulk.as_of = &context->as_of;
     if (!command_read_bulk_filter(command, &context->bulk, &context->storage))
         return NULL;
-    if (!bulk.is_forwarded || (command_filters_origin(command) && context->bulk.origin.size > 0))
+    if (bulk.operation != BULK_REDRIVE_FORWARDED ||
+        (command_filters_origin(command) && context->bulk.origin.size > 0))
         return context;
     if ((context->bulk.reasons & ~FORWARDED_FAILURES) != 0) {
         command_fail(
@@ -481,23 +484,24 @@ context_new(struct command *command, const struct queue *q, struct bulk bulk)
 }
 
 void
-command_bulk(struct command *command, bool is_redrive, uint8_t states)
+command_bulk(struct command *command, enum bulk_operation operation, uint8_t states)
 {
     const struct queue *q = command_find_queue(command);
     struct bulk_context *context =
-        q == NULL ? NULL : context_new(command, q, (struct bulk){.states = states});
+        q == NULL
+            ? NULL
+            : context_new(command, q, (struct bulk){.operation = operation, .states = states});
     if (context == NULL || !command_begin_op(command))
         return;
     bool is_final = bulk_is_final(&context->bulk);
-    if (is_final && !is_redrive && task_running(q, TASK_RESTORE) != NULL) {
+    if (is_final && operation == BULK_PURGE && task_running(q, TASK_RESTORE) != NULL) {
         command_refuse(command, FAILURE_TASK_RUNNING,
                        "a restore could bring matching messages back from the trash: wait for it, "
                        "or cancel it with 'task cancel'");
         return;
     }
-    context->bulk.is_redrive = is_redrive;
     context->removal = command_plan_removal(command, q, is_final ? TRASH_FINAL : TRASH_PURGED);
-    if (is_final && !is_redrive && context->is_all)
+    if (is_final && operation == BULK_PURGE && context->is_all)
         context->in_trash = (struct bin_search){bins_of_purge(command_state(command), q, states),
                                                 context->bulk, .done_cb = reply_cb};
     step(command);
@@ -515,8 +519,9 @@ command_bulk_dry_move(struct command *command)
     if (to == NULL || to == q || to->topic != NULL)
         command_reply_start(command, q, &spec, FAILURE_NO_TARGET);
     else if (context_new(command, q,
-                         (struct bulk){.states = BULK_STATE_WAITING, .move_to = to->number}) !=
-                 NULL &&
+                         (struct bulk){.operation = BULK_MOVE,
+                                       .states = BULK_STATE_WAITING,
+                                       .target = to->number}) != NULL &&
              command_begin_op(command))
         step(command);
 }
@@ -527,7 +532,9 @@ start_task(struct command *command, const struct queue *q, enum task_kind kind, 
     const struct options *o = &command->options;
     struct broker *b = command_broker(command);
     if (kind == TASK_REDRIVE && o->count > 0 &&
-        !command_has_scanned(command, broker_prepare_redrive(b, q, bulk.is_forwarded), command_run))
+        !command_has_scanned(command,
+                             broker_prepare_redrive(b, q, bulk.operation == BULK_REDRIVE_FORWARDED),
+                             command_run))
         return;
     const struct bulk_context *context = context_new(command, q, bulk);
     if (context == NULL)
@@ -547,7 +554,7 @@ start_task(struct command *command, const struct queue *q, enum task_kind kind, 
         .as_of = context->bulk.as_of,
         .forbids_expiry = !o->accepts_expiry,
     };
-    if (bulk.is_forwarded)
+    if (bulk.operation == BULK_REDRIVE_FORWARDED)
         spec.target =
             context->bulk.origin.size > 0 ? context->bulk.origin : slice_from_text(q->name);
     /* A command that had to read from the disk counts against max-admin-operations. The new
@@ -571,8 +578,11 @@ start_or_count(struct command *command,
 void
 command_bulk_task(struct command *command, enum task_kind kind)
 {
-    const struct bulk bulk = {.states = kind == TASK_REDRIVE ? BULK_STATE_DEAD : BULK_STATE_WAITING,
-                              .is_promotion = kind == TASK_PROMOTE};
+    const struct bulk bulk = {.operation = kind == TASK_REDRIVE ? BULK_REDRIVE
+                                           : kind == TASK_MOVE  ? BULK_MOVE
+                                                                : BULK_PROMOTION,
+                              .states =
+                                  kind == TASK_REDRIVE ? BULK_STATE_DEAD : BULK_STATE_WAITING};
     const struct queue *q = command_find_queue(command);
     if (q != NULL)
         start_or_count(command, q, kind, bulk);
@@ -581,8 +591,8 @@ command_bulk_task(struct command *command, enum task_kind kind)
 void
 command_bulk_forwarded(struct command *command, const struct queue *holder, const char *origin)
 {
-    const struct bulk bulk = {.states = BULK_STATE_WAITING,
-                              .is_forwarded = true,
+    const struct bulk bulk = {.operation = BULK_REDRIVE_FORWARDED,
+                              .states = BULK_STATE_WAITING,
                               .origin = slice_from_text(origin),
                               .credential = command->grant.credential};
     start_or_count(command, holder, TASK_REDRIVE, bulk);

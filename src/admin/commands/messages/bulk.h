@@ -14,19 +14,19 @@ struct filter_storage {
 };
 
 /* Parses the command's options --filter and --match, if it has them, and stores the conditions in
- * `bulk`. The caller must set bulk->states first. If the filter is invalid, sends an
- * error reply, frees the command and returns false. */
+ * `bulk`. The caller must set bulk->operation and bulk->states first. If the filter is invalid,
+ * sends an error reply, frees the command and returns false. */
 bool command_read_bulk_filter(struct command *command,
                               struct bulk *bulk,
                               struct filter_storage *storage) MUST_USE;
 /* Returns true if --filter has the term origin=. That term is accepted
- * only if the caller of command_read_bulk_filter() has set bulk->is_forwarded. */
+ * only if the caller of command_read_bulk_filter() has chosen BULK_REDRIVE_FORWARDED. */
 bool command_filters_origin(const struct command *command);
 /* Redrives or purges the messages that match the options. Takes ownership of the
  * command. Each record is committed before the next is proposed, and other work runs in
  * between. The reply follows the last record. states is a mask of the BULK_STATE_
  * values in queue/message/bulk.h. */
-void command_bulk(struct command *command, bool is_redrive, uint8_t states);
+void command_bulk(struct command *command, enum bulk_operation operation, uint8_t states);
 /* Counts the messages that a move to the queue --to would take. Takes ownership of the command. */
 void command_bulk_dry_move(struct command *command);
 /* Starts a redrive, move or promotion as a background task, using --queue, --filter, --count,

@@ -162,7 +162,7 @@ redrive_many(struct command *command, const struct queue *q)
     else if ((o->is_all || is_task) && !o->is_dry_run)
         command_bulk_task(command, TASK_REDRIVE);
     else
-        command_bulk(command, true, BULK_STATE_DEAD);
+        command_bulk(command, BULK_REDRIVE, BULK_STATE_DEAD);
 }
 
 void
@@ -200,7 +200,7 @@ handle_dlq_purge(struct command *command)
 {
     const struct queue *q = command_find_queue(command);
     if (q != NULL && admit(command, q, ACCESS_MANAGE))
-        command_bulk(command, false, BULK_STATE_DEAD);
+        command_bulk(command, BULK_PURGE, BULK_STATE_DEAD);
 }
 
 /* --- Groups --- */

@@ -32,7 +32,7 @@
 void
 handle_msg_purge(struct command *command)
 {
-    command_bulk(command, false,
+    command_bulk(command, BULK_PURGE,
                  command->options.is_all ? BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT
                                          : BULK_STATE_WAITING);
 }

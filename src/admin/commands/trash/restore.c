@@ -502,7 +502,10 @@ handle_trash_restore(struct command *command)
         step_cb(command);
     } else if (command_begin_op(command)) {
         const struct queue *target = state_queue_by_name(s, slice_from_text(r->target));
-        r->search.bulk.move_to = target == NULL ? 0 : target->number;
+        if (target != NULL) {
+            r->search.bulk.operation = BULK_MOVE;
+            r->search.bulk.target = target->number;
+        }
         r->search.done_cb = reply_dry_run_cb;
         command_search_bins(command);
     }

@@ -96,7 +96,7 @@ advance(struct bulk *bulk, const struct bulk_result *result)
 
 START_TEST(a_record_covers_a_limited_range_and_the_next_continues)
 {
-    struct bulk bulk = {.is_redrive = true, .states = BULK_STATE_DEAD};
+    struct bulk bulk = {.operation = BULK_REDRIVE, .states = BULK_STATE_DEAD};
     struct queue *q = world_queue(&w);
     uint64_t first = q->next_order;
     static const uint32_t counts[] = {LIMIT_BULK_MESSAGES, LIMIT_BULK_MESSAGES, 500};
@@ -119,7 +119,7 @@ END_TEST
 
 START_TEST(the_record_is_small_and_atomic)
 {
-    struct bulk bulk = {.is_redrive = true, .states = BULK_STATE_DEAD};
+    struct bulk bulk = {.operation = BULK_REDRIVE, .states = BULK_STATE_DEAD};
     bool is_sync;
     struct bulk_result result = run(&bulk, false);
     ck_assert_uint_eq(result.count, LIMIT_BULK_MESSAGES);
@@ -136,7 +136,7 @@ END_TEST
 
 START_TEST(a_dry_run_changes_nothing)
 {
-    struct bulk bulk = {.is_redrive = true, .states = BULK_STATE_DEAD, .max = 7};
+    struct bulk bulk = {.operation = BULK_REDRIVE, .states = BULK_STATE_DEAD, .max = 7};
     uint64_t before = state_digest(w.state);
     struct bulk_result result = run(&bulk, true);
     ck_assert_uint_eq(result.count, 7);
@@ -166,7 +166,7 @@ END_TEST
 
 START_TEST(a_full_disk_allows_redrives_and_purges)
 {
-    struct bulk bulk = {.is_redrive = true, .states = BULK_STATE_DEAD};
+    struct bulk bulk = {.operation = BULK_REDRIVE, .states = BULK_STATE_DEAD};
     struct bulk_result result;
     broker_set_disk_space(w.b, false);
     ck_assert_uint_eq(run(&bulk, false).count, LIMIT_BULK_MESSAGES);
@@ -315,7 +315,8 @@ END_TEST
 START_TEST(a_reason_filter_selects_the_same_dead_letters_on_a_follower)
 {
     const struct slice text = slice_from_text("timeout");
-    struct bulk bulk = {.is_redrive = _i, .states = BULK_STATE_DEAD, .text = &text};
+    struct bulk bulk = {
+        .operation = _i ? BULK_REDRIVE : BULK_PURGE, .states = BULK_STATE_DEAD, .text = &text};
     struct bulk_result result;
     world_stop(&w);
     for (uint32_t i = 0; i < MESSAGES; i++) {
@@ -335,7 +336,7 @@ START_TEST(a_reason_filter_selects_the_same_dead_letters_on_a_follower)
     } while (result.has_more);
     const struct queue *q = state_queue(w.other, world_queue(&w)->number);
     ck_assert_uint_eq(q->counts.dead, MESSAGES / 5 * 3);
-    ck_assert_uint_eq(q->waiting.count, bulk.is_redrive ? MESSAGES / 5 * 2 : 0);
+    ck_assert_uint_eq(q->waiting.count, bulk.operation == BULK_REDRIVE ? MESSAGES / 5 * 2 : 0);
     for (const struct tree_node *n = tree_first(&q->dead); n != NULL; n = tree_next(n))
         ck_assert(!msg_history_has_text(CONTAINER_OF(n, struct message, in_ids), &text));
 }

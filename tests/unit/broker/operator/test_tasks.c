@@ -384,7 +384,7 @@ START_TEST(a_redrive_without_a_task_is_rejected_at_a_time_to_live_of_0)
 {
     struct world w;
     struct bulk_result result;
-    const struct bulk all = {.is_redrive = true, .states = BULK_STATE_DEAD};
+    const struct bulk all = {.operation = BULK_REDRIVE, .states = BULK_STATE_DEAD};
     begin(&w, TASK_REDRIVE, 2);
     set_setting(&w, SETTING_MESSAGE_TTL_MS, 0);
     ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"), &all, true, &result), ST_DENIED);
@@ -416,7 +416,7 @@ START_TEST(a_redrive_without_a_task_stops_at_a_length_limit)
 {
     struct world w;
     struct bulk_result result;
-    const struct bulk all = {.is_redrive = true, .states = BULK_STATE_DEAD};
+    const struct bulk all = {.operation = BULK_REDRIVE, .states = BULK_STATE_DEAD};
     begin(&w, TASK_REDRIVE, 5);
     limit_length(&w, _i & 1, _i & 2, _i & 1 ? 4 : 2);
     ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"), &all, false, &result), ST_OK);

@@ -753,7 +753,7 @@ END_TEST
 START_TEST(a_redriven_job_that_fails_again_does_not_get_the_outcome_of_a_later_job)
 {
     struct bulk_result result;
-    struct bulk redrive = {.states = BULK_STATE_DEAD, .is_redrive = true};
+    struct bulk redrive = {.states = BULK_STATE_DEAD, .operation = BULK_REDRIVE};
     set_setting(&w, SETTING_MAX_DELIVERIES, 1);
     (void)publish_job(0, 0, 0, false);
     settle(&w, API_EXTEND, request_messages(&w, API_RECEIVE, 1).handles[0]);
@@ -860,7 +860,7 @@ START_TEST(a_retry_does_not_extend_the_message_ttl_of_a_job_that_became_ready_ea
         state_apply_record(w.state, &record, batch_begin(w.b, false));
         batch_add(w.b, leader_queue_use(demo()), &record);
         tick(1);
-        run_bulk((struct bulk){.states = BULK_STATE_DEAD, .is_redrive = true});
+        run_bulk((struct bulk){.states = BULK_STATE_DEAD, .operation = BULK_REDRIVE});
     }
     tick(4000);
     uint64_t end_ms = message_ttl_end_ms(waiting_first(demo()));
@@ -877,7 +877,7 @@ START_TEST(a_redrive_restarts_the_message_ttl_of_a_postponed_job)
     promote_all();
     fail_next();
     tick(90000);
-    run_bulk((struct bulk){.states = BULK_STATE_DEAD, .is_redrive = true});
+    run_bulk((struct bulk){.states = BULK_STATE_DEAD, .operation = BULK_REDRIVE});
     run_for(8000, 1000);
     consume_in_order(0, 1);
 }
@@ -907,7 +907,7 @@ START_TEST(a_dead_letter_stays_while_its_job_id_is_taken)
         result.count = task_by_age(demo(), 0)->moved;
         result.taken = task_by_age(demo(), 0)->remaining[REMAINING_DEAD];
     } else {
-        const struct bulk redrive = {.states = BULK_STATE_DEAD, .is_redrive = true};
+        const struct bulk redrive = {.states = BULK_STATE_DEAD, .operation = BULK_REDRIVE};
         while (broker_bulk(w.b, slice_from_text("demo"), &redrive, false, &result) == ST_AGAIN)
             tick(1);
     }
@@ -929,7 +929,7 @@ END_TEST
 START_TEST(a_reused_id_has_the_outcome_of_its_last_owner)
 {
     enum { REDRIVEN, FORWARDED };
-    const struct bulk redrive = {.states = BULK_STATE_DEAD, .is_redrive = true};
+    const struct bulk redrive = {.states = BULK_STATE_DEAD, .operation = BULK_REDRIVE};
     set_setting(&w, SETTING_MAX_DELIVERIES, 1);
     (void)publish_job(0, 0, 0, false);
     struct record forward = {.type = RECORD_DLQ_DELETE,
