@@ -19,8 +19,8 @@ export async function countAndAsk(command, fields, ask, outdated) {
   const isCountWanted = watchFront();
   const dryRun = await runCommand(command, { ...fields, "dry-run": true });
   if (!isCountWanted()) return;
-  if (!dryRun.as_of)
-    throw new ApiError(409, "the leader runs an older release, which cannot spare newer messages: finish the upgrade");
+  // Without the token, the command would also affect messages that the question has not counted.
+  if (!dryRun.as_of) throw new ApiError(502, "the dry run has returned no as_of, so nothing was changed");
 
   async function answer(more = {}) {
     const isStillOpen = watchFront();
