@@ -132,7 +132,7 @@ void frame_hello_put(struct bytes *out, const struct frame_hello *hello);
  * both indexes and the history id. */
 void frame_hello_update(uint8_t *body, const struct frame_hello *hello);
 /* Decodes a hello. Returns ST_INVALID if it is malformed. Returns ST_VERSION if its
- * protocol version or layout is too old, and then sets only version and node, for logging. */
+ * protocol version is too old, and then sets only version and node, for logging. */
 enum status frame_hello_read(struct slice body, struct frame_hello *ret_hello) MUST_USE;
 
 /* Decodes a refusal. Returns FRAME_REFUSE_HELLO if the body is malformed or the reason

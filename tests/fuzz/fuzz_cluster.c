@@ -231,9 +231,8 @@ hello_again(struct slice body, struct bytes *out)
     require(status == ST_OK || status == ST_INVALID || status == ST_VERSION);
     if (status != ST_INVALID)
         require(hello.node != 0);
-    /* In the early layout, the size of the address is at offset 48, and the address ends the hello. */
     if (status == ST_VERSION)
-        require(hello.version < FRAME_VERSION_OLDEST || body.size == 50u + get_u16(body.data + 48));
+        require(hello.version < FRAME_VERSION_OLDEST);
     if (status != ST_OK)
         return false;
     require(memchr(hello.cluster_address, 0, sizeof hello.cluster_address) != NULL);
