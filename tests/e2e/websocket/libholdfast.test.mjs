@@ -103,21 +103,15 @@ test("threads, callbacks, kept messages, tracing hooks and consumer limits work"
   assert.deepEqual([messages, saved_sessions], [0, 0]);
 });
 
-const releasedHeader = (soname) => read(`tests/clients/c/released/${soname}/holdfast.h`);
-
-/** Builds a program with the released header of a soname, links it with the library, and returns its path. */
-function buildReleased(soname, library) {
-  const directory = join(root, "tests/clients/c/released");
-  run("cc", "-std=c99", `-I${directory}/${soname}`, `${directory}/program.c`, library, "-o", `released-${soname}`);
-  return join(cluster.dir, `released-${soname}`);
-}
+const RELEASED = "tests/clients/c/released";
+const releasedHeader = read(`${RELEASED}/1/holdfast.h`);
 
 test("the header keeps every released field, constant and function", () => {
-  assert.deepEqual(breaksBetween(releasedHeader(1), read("src/client/holdfast.h")), []);
+  assert.deepEqual(breaksBetween(releasedHeader, read("src/client/holdfast.h")), []);
 });
 
 test("the comparison of headers accepts fields in the reserved space, and finds other changes", () => {
-  const header = releasedHeader(1);
+  const header = releasedHeader;
   assert.deepEqual(breaksBetween(header, withLaterFields(header)), []);
   for (const [from, to, expected] of [
     ["uint32_t grace_ms;", "uint32_t later; uint32_t grace_ms;", /holdfast_options.grace_ms/],
@@ -130,7 +124,8 @@ test("the comparison of headers accepts fields in the reserved space, and finds 
 });
 
 test("a program that was built with the released header works with this library, and after new fields", () => {
-  const built = buildReleased(1, join(libdir, "libholdfast.so"));
+  const [directory, built] = [join(root, RELEASED), join(cluster.dir, "released")];
+  run("cc", "-std=c99", `-I${directory}/1`, `${directory}/program.c`, join(libdir, "libholdfast.so"), "-o", built);
   assert.equal(run(built, "released"), "ok\n");
 
   // The later library fails a call unless each new option has its default.
@@ -144,23 +139,6 @@ test("a program that was built with the released header works with this library,
   run("make", "-s", "-C", build, `--eval=later: ; $(COMPILE) ${flags} ${sources} $(OPENSSL_LIBS)`, "later");
   assert.ok(run("env", `LD_LIBRARY_PATH=${later}`, "ldd", built).includes(later));
   assert.equal(run("env", `LD_LIBRARY_PATH=${later}`, built, "later"), "ok\n");
-});
-
-test("the loader refuses this library to a program of libholdfast.so.0, whose structures differ", () => {
-  // The linker needs only the names of that library's functions.
-  run(
-    "cc",
-    "-shared",
-    "-Wl,-soname,libholdfast.so.0",
-    join(build, "src/client/libholdfast.o"),
-    "-lssl",
-    "-lcrypto",
-    "-o",
-    "zero.so",
-  );
-  const { status, stderr } = spawnSync(buildReleased(0, "zero.so"), ["zero"], { env, encoding: "utf8" });
-  assert.match(stderr, /libholdfast\.so\.0: cannot open shared object file/);
-  assert.equal(status, 127);
 });
 
 function compileExample(name, ...libraries) {

@@ -1,5 +1,5 @@
 /* Uses every structure of libholdfast, on the queue that its argument names. The tests build it with the
- * released header of each soname, which the directories beside it have without comments. */
+ * released header, which the directory of its soname has without comments. */
 #include <holdfast.h>
 #include <stdio.h>
 #include <stdlib.h>
