@@ -410,7 +410,7 @@ await_resends(struct holdfast_consumer *c, const struct fields *reply)
 {
     c->resends_left = fields_number(reply, "resent");
     if (fields_find(reply, "resent", JSON_NUMBER) == NULL)
-        return; /* The session is new, or an older server has omitted the field. */
+        return; /* The session is new, or the leader has revoked none of its messages. */
     for (enum unacked_state state = UNACKED_WAITING; state <= UNACKED_HANDLING; state++)
         LIST_FOREACH (node, &c->unacked_set.in[state])
             CONTAINER_OF(node, struct unacked, in_state)->awaits_resend = true;

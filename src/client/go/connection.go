@@ -39,7 +39,7 @@ type frame struct {
 	Result          json.RawMessage
 	Batch, TimedOut bool
 	Held, Withdrawn bool
-	Resent          *int      // nil unless a login has resumed a session on a server that reports the number
+	Resent          *int      // nil unless a login has resumed a session of which the leader has revoked a message
 	outcomes        []outcome // set in the reply to a batch, unless the batch failed as a whole
 
 	isDelivery, isBinary bool

@@ -126,7 +126,7 @@ class Session {
     // therefore marks the end of the resent messages.
     this.#isCatchingUp = isResumed;
     if (isResumed) this.#sendCapacity(this.#owner.capacity(), () => this.#onCaughtUp());
-    this.#resendsLeft = resent ?? 0; // An older server omits the field.
+    this.#resendsLeft = resent ?? 0; // The field is absent if the leader has revoked no message of the session.
     this.#notResent = new Map(this.#inFlight);
     if (resent === 0) this.#revokeNotResent();
     this.#owner.onLogin();

@@ -193,7 +193,8 @@ class Session:
         if self._is_catching_up or self._capacity == 0:
             self._send_capacity()  # the reply follows the resent in-flight messages, and so marks their end
         self._resends_left = reply.get("resent", 0)
-        self._not_resent = dict(self._deliveries) if "resent" in reply else {}  # an older server omits the field
+        # The field is absent if the leader has revoked no message of the session.
+        self._not_resent = dict(self._deliveries) if "resent" in reply else {}
         self._revoke_not_resent()
         resolve(self.started)
         self._owner.wake()
