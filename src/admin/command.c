@@ -198,7 +198,7 @@ read_argv(struct command *command, struct slice array)
             continue;
         const uint8_t *begin = at;
         while (at < end && *at != '"')
-            at += *at == '\\' ? 2 : 1;
+            at += *at == '\\' ? 2 : 1 + json_plain_size(slice_of(at + 1, (size_t)(end - at - 1)));
         struct bytes text = {0};
         if (at >= end || command->argc == CONTROL_ARGS_MAX ||
             json_unescape(slice_of(begin, (size_t)(at - begin)), &text) != ST_OK) {
