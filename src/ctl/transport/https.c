@@ -98,6 +98,25 @@ https_free(struct https *h)
     mem_free(h);
 }
 
+void
+https_reuse_begin(struct https_target *target)
+{
+    if (target == NULL || curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK)
+        return; /* https_post() reports a failure of libcurl. */
+    target->connections = curl_share_init();
+    CURLSHcode rc = curl_share_setopt(target->connections, CURLSHOPT_SHARE, CURL_LOCK_DATA_CONNECT);
+    assert(rc == CURLSHE_OK);
+}
+
+void
+https_reuse_end(struct https_target *target)
+{
+    if (target == NULL || target->connections == NULL)
+        return;
+    (void)curl_share_cleanup(target->connections);
+    target->connections = NULL;
+}
+
 /* --- Addresses --- */
 
 static void
@@ -210,10 +229,13 @@ tls_context_cb(CURL *curl, void *tls, void *certificate)
 {
     (void)curl;
     SSL_CTX_set_cert_verify_callback(tls, verify_cb, certificate);
+    /* A reused connection outlives `certificate`, so it must not verify another one. */
+    SSL_CTX_set_options(tls, SSL_OP_NO_RENEGOTIATION);
     return CURLE_OK;
 }
 
-/* Runs after the server has been verified and before the request is sent. */
+/* Runs after the server has been verified and before the request is sent. It also keeps libcurl from
+ * repeating a request whose reused connection has closed. */
 static int
 connected_cb(void *context, char *remote_ip, char *local_ip, int remote_port, int local_port)
 {
@@ -273,8 +295,8 @@ create_transfer(struct attempt *a)
         SET(a, CURLOPT_PROXY, "");
     configure_tls(a, h->target->ca);
     SET(a, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
-    /* libcurl would repeat a request whose reused connection closes. */
-    SET(a, CURLOPT_FORBID_REUSE, 1L);
+    SET(a, CURLOPT_SHARE, h->target->connections);
+    SET(a, CURLOPT_FORBID_REUSE, (long)(h->target->connections == NULL));
     SET(a, CURLOPT_PREREQFUNCTION, connected_cb);
     SET(a, CURLOPT_PREREQDATA, (void *)a);
     SET(a, CURLOPT_WRITEFUNCTION, body_cb);
@@ -667,8 +689,9 @@ enum ctl_exit
 https_post(const struct options *o, struct slice line, struct https **ret_https)
 {
     /* The empty Expect header saves a round trip before a large body. */
-    static const char *const headers[] = {"Content-Type: application/json", "Connection: close",
-                                          "Expect:"};
+    const char *const headers[] = {"Content-Type: application/json", "Expect:",
+                                   o->state->https->connections != NULL ? "Connection: keep-alive"
+                                                                        : "Connection: close"};
     bool is_ready = curl_global_init(CURL_GLOBAL_DEFAULT) == CURLE_OK;
     const char *backend = curl_version_info(CURLVERSION_NOW)->ssl_version;
     if (!is_ready || backend == NULL || !slice_begins_with(slice_from_text(backend), "OpenSSL"))

@@ -2,8 +2,8 @@
  * on a node's admin port, and the response body contains the bytes that the socket
  * would send. See holdfast-admin(7).
  *
- * Each request uses a new connection. A reused connection could close just as a command
- * is sent, and the client could not know whether a retry is safe. */
+ * By default, each request uses a new connection. A reused connection could close just as a
+ * command is sent, and the client could not know whether a retry is safe. */
 #ifndef HF_CTL_TRANSPORT_HTTPS_H
 #define HF_CTL_TRANSPORT_HTTPS_H
 
@@ -30,6 +30,7 @@ struct https_target {
     /* If the last request found nodes, but none that can serve, this lists each address with its
      * reason, separated by HTTPS_SEPARATOR. Otherwise it is empty. */
     char states[HTTPS_STATES_BYTES];
+    void *connections; /* libcurl's store of open connections, or NULL if none are reused. */
 };
 
 struct https;
@@ -43,6 +44,12 @@ https_post(const struct options *o, struct slice line, struct https **ret_https)
  * timeout, or ST_CLOSED if the body or the connection has ended. */
 enum status https_read(struct https *h, uint64_t timeout_ms, struct bytes *out) MUST_USE;
 void https_free(struct https *h); /* Closes the connection and frees h. Accepts NULL. */
+
+/* Keeps connections open for further requests until https_reuse_end(), which saves their TLS
+ * handshakes. The caller must be able to repeat any request that fails with CTL_UNREACHABLE. Both
+ * functions accept NULL, and no request may be in progress. */
+void https_reuse_begin(struct https_target *target);
+void https_reuse_end(struct https_target *target);
 
 /* Returns true if host is a loopback address without brackets, or is or ends in "localhost". */
 bool https_is_loopback(const char *host);

@@ -1,5 +1,7 @@
 // Tests that `holdfastctl migrate from` loses nothing if a process fails, and that it explains a wrong command.
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import net from "node:net";
 import { test } from "node:test";
 import { EXIT } from "../lib/ctl.mjs";
 import { until } from "../lib/harness.mjs";
@@ -95,6 +97,34 @@ test("the tool connects again after the source has restarted", async () => {
   await until(() => run.stderr.includes("connecting again"));
   await finish(host, run);
   assert.deepEqual([...new Set(await drain(host.to, "jobs"))], numbers(COUNT));
+});
+
+test("requests share a connection, and the loss of a reply on it repeats nothing", async (t) => {
+  const SEVERAL_REQUESTS_BYTES = 2 << 20;
+  const { port } = new URL(cluster.info.nodes[0].admin);
+  let lostReplies = 0;
+  const proxy = net.createServer({ noDelay: true }, (near) => {
+    const far = near.pipe(net.connect({ host: "127.0.0.1", port, noDelay: true }));
+    near.on("error", () => {}).on("close", () => far.destroy());
+    far.on("error", () => {}).on("close", () => near.destroy());
+    far.on("data", (data) => {
+      if (near.bytesRead < SEVERAL_REQUESTS_BYTES) return near.write(data);
+      lostReplies++;
+      near.destroy();
+    });
+  });
+  await once(proxy.listen(0, "127.0.0.1"), "listening");
+  t.after(() => proxy.close());
+  const host = await Host.create("shared", { jobs: {} });
+  const bodies = numbers(4000).map((n) => n.padStart(1000));
+  await fill(host.from, "jobs", bodies);
+  const run = startMigration(cluster, ["from", ...brokerOf(old, host.name), "--json", "--yes"], {
+    HOLDFAST_ADMIN_URL: `https://localhost:${proxy.address().port}`,
+    HOLDFAST_BROKER_PASSWORD: old.info.access_key.secret,
+  });
+  assert.equal((await resultOf(run)).moved, bodies.length);
+  assert.ok(lostReplies > 0);
+  assert.deepEqual(await drain(host.to, "jobs"), bodies);
 });
 
 test("a failover of the target repeats nothing", async () => {

@@ -196,8 +196,10 @@ run(const struct options *o, const char *text, bool is_leaving)
                           : cluster_target_open(o, &other, &plan.target);
     if (code == CTL_DONE)
         code = open_source(o, is_leaving ? &own : &other, &plan.source);
+    https_reuse_begin(o->state->https);
     if (code == CTL_DONE)
         code = copy_run(o, &plan);
+    https_reuse_end(o->state->https);
     if (plan.source != NULL)
         plan.source->close_cb(plan.source);
     if (plan.target != NULL)
