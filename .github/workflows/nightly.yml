@@ -24,6 +24,7 @@ jobs:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
+          fetch-depth: 0 # The upgrade drill builds a released commit.
       - uses: ./.github/actions/toolchain
       - run: tests/run nightly
       - name: Keep the fuzzers' findings

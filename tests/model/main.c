@@ -1,4 +1,5 @@
 /* The model test's program. README.md describes its options and its output. */
+#include "base/minmax.h"
 #include "tests/model/clients/clients.h"
 #include "tests/model/runner.h"
 #include "tests/model/world/coverage.h"
@@ -16,15 +17,15 @@
 #define COVERAGE_SEEDS 1000 /* A run of fewer seeds need not exercise everything. */
 
 /* The reports, of one kind and in all, that fail a search of up to SEARCH_SEEDS (tests/README.md). */
-#define SEARCH_SEEDS 100000
+#define SEARCH_SEEDS UINT64_C(100000)
 #define KIND_REPORTS 10
 #define ALL_REPORTS  25
 
 static struct {
-    uint64_t from, step, seeds, seconds, jobs, failures, reductions;
+    uint64_t from, step, seeds, seconds, parts, jobs, failures, reductions;
     const char *only; /* Only the failures whose message contains this text are reduced. */
     bool is_search;
-} options = {.from = 1, .step = 1, .failures = NEVER, .reductions = NEVER, .only = ""};
+} options = {.from = 1, .step = 1, .parts = 1, .failures = NEVER, .reductions = NEVER, .only = ""};
 
 static struct {
     const char *format;
@@ -73,11 +74,11 @@ report_seed(struct run *run, uint64_t seed)
     print_script(run);
 }
 
-/* A longer search may have more reports, in proportion to its seeds. */
+/* A longer search may have more reports, in proportion to its seeds. The parts of a search share its limits. */
 static void
 judge_reports(uint64_t seeds)
 {
-    uint64_t scale = seeds > SEARCH_SEEDS ? seeds : SEARCH_SEEDS, most = 0;
+    uint64_t scale = max_u64(seeds, SEARCH_SEEDS / options.parts), most = 0;
     for (unsigned i = 0; i < KINDS_MAX; i++)
         most = kinds[i].count > most ? kinds[i].count : most;
     bool has_failed = most * SEARCH_SEEDS >= KIND_REPORTS * scale ||
@@ -190,7 +191,7 @@ parse_options(int argc, char **argv)
     } table[] = {{"--from", &options.from},         {"--seeds", &options.seeds},
                  {"--seconds", &options.seconds},   {"--jobs", &options.jobs},
                  {"--failures", &options.failures}, {"--reductions", &options.reductions},
-                 {"--step", &options.step}};
+                 {"--step", &options.step},         {"--parts", &options.parts}};
     int at = 1;
     for (; at < argc && argv[at][0] == '-'; at++) {
         size_t i = 0;
@@ -212,11 +213,11 @@ parse_options(int argc, char **argv)
         if (i < COUNT_OF(table) && at + 1 < argc)
             *table[i].value = strtoull(argv[++at], &end, 10);
         if (end == NULL || end == argv[at] || *end != '\0' || options.from == 0 ||
-            options.jobs > JOBS_MAX) {
+            options.parts == 0 || options.parts > SEARCH_SEEDS || options.jobs > JOBS_MAX) {
             (void)fprintf(
                 stderr, "usage: holdfast-model [--from SEED] [--step N] [--seeds N] [--seconds N] "
                         "[--jobs N] [--failures N] [--reductions N] [--only TEXT] [--verbose] "
-                        "[--search] [SCRIPT...]\n");
+                        "[--search [--parts N]] [SCRIPT...]\n");
             exit(2);
         }
     }
@@ -232,7 +233,7 @@ main(int argc, char **argv)
         options.jobs = verbosity > 0 || cpus < 1 ? 1 : cpus < JOBS_MAX ? (uint64_t)cpus : JOBS_MAX;
     if (options.seeds == 0)
         options.seeds = options.seconds > 0 ? NEVER
-                        : options.is_search ? SEARCH_SEEDS
+                        : options.is_search ? SEARCH_SEEDS / options.parts
                         : first_file < argc ? 0
                                             : 1;
     if (options.reductions == NEVER)

@@ -1,5 +1,5 @@
-// Tests how `tests/run long` records and resumes its parts. A copy of the script runs in its own repository, with a
-// stub in place of each suite.
+// Tests how `tests/run long` and `tests/run nightly` record and resume their parts. A copy of the script runs in its own
+// repository, with a stub in place of each suite.
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -23,6 +23,8 @@ set_own_network() { :; }
 main "$@"
 `;
 
+const FUZZERS = ["a", "b", "c", "d"];
+
 const tree = mkdtempSync(join(tmpdir(), "holdfast-long-"));
 const git = (...args) =>
   execFileSync("git", ["-c", "user.name=a", "-c", "user.email=a@example.net", ...args], { cwd: tree }).toString();
@@ -32,12 +34,14 @@ function write(path, text) {
   writeFileSync(join(tree, path), text, { mode: 0o755 });
 }
 
-/** Runs `tests/run long`, and returns its exit status, its output and the sorted suites that it started. */
-function runLong(options, stubs = {}) {
+/** Runs `tests/run NAME`, and returns its exit status, its output and the sorted suites that it started. */
+function run(name, options, stubs = {}) {
   const env = { PATH: process.env.PATH, ...stubs };
-  const { status, stdout } = spawnSync("tests/run", ["long", ...options], { cwd: tree, env, encoding: "utf8" });
+  const { status, stdout } = spawnSync("tests/run", [name, ...options], { cwd: tree, env, encoding: "utf8" });
   return { status, stdout, started: [...stdout.matchAll(/^== (\w+)/gm)].map(([, suite]) => suite).sort() };
 }
+
+const runLong = (...args) => run("long", ...args);
 
 let complete;
 before(() => {
@@ -50,6 +54,7 @@ before(() => {
   write("skips.mjs", 'import test from "node:test";\ntest("mounts", { skip: "needs root" }, () => {});\n');
   write("deploy/check-toolchain", "#!/bin/sh\n");
   write("deploy/install-deps", "#!/bin/sh\n");
+  for (const name of FUZZERS) write(`tests/fuzz/fuzz_${name}.c`, "");
   write(".gitignore", "/build/\n");
   git("init", "-q");
   git("add", "-A");
@@ -91,6 +96,19 @@ test("a run fails if a concurrent run has marked one of its parts as interrupted
   const { status, stdout } = runLong(["--resume"], { STUB_frameworks, INTERRUPT });
   assert.match(stdout, /^build +interrupted /m);
   assert.equal(status, 1);
+});
+
+test("the nightly run continues with the part that was interrupted, and repeats one that failed", () => {
+  const STUB_sim = "[[ $name != sim-2 ]] || { kill $$; while [[ -d $work ]]; do sleep 0.1; done; }";
+  assert.equal(run("nightly", [], { STUB_spec: "count 0 1 spec", STUB_sim }).status, 143);
+  assert.match(readFileSync(join(tree, "build/nightly/sim-1"), "utf8"), /^passed /);
+  const { status, stdout, started } = run("nightly", ["--resume"]);
+  const remaining = ["build", "fuzz", "fuzz", "fuzz", "model", "pressure", "sim", "sim", "spec", "stateful"];
+  assert.deepEqual([status, started], [0, remaining]);
+  assert.match(stdout, /^unit-broker +passed /m);
+  const fuzzed = [...stdout.matchAll(/ fuzz-([a-z])\b/g)].map(([, name]) => name);
+  assert.deepEqual(fuzzed.sort(), FUZZERS);
+  assert.deepEqual(run("nightly", ["--resume"]).started, ["build"]);
 });
 
 test("the passes of another commit or a dirty tree count only with --any-commit", () => {
