@@ -68,6 +68,31 @@ load_after(struct slice frame, const char *text)
     return at == NULL ? NULL : at + strlen(text);
 }
 
+struct slice
+load_ack_delivery(struct reader *entries, struct bytes *acks)
+{
+    bytes_put_slice(acks, read_slice(entries, LOAD_ID_BYTES));
+    (void)read_slice(entries, 8 + 4 + 1); /* The time, the delivery count and the type. */
+    size_t skipped = read_u8(entries);
+    skipped += read_u32(entries);
+    uint32_t size = read_u32(entries);
+    (void)read_slice(entries, skipped);
+    return read_slice(entries, size);
+}
+
+void
+load_check_results(struct reader *entries, uint8_t kind, uint16_t count)
+{
+    require(kind == LOAD_CONFIRMS || kind == LOAD_ACK_RESULTS, "a batch was rejected",
+            slice_from_text("the reply has another kind"));
+    for (uint16_t i = 0; i < count; i++) {
+        if (read_u16(entries) != 0)
+            require(false, "an entry of a batch was rejected",
+                    read_slice(entries, reader_left(entries)));
+        (void)read_slice(entries, kind == LOAD_CONFIRMS ? LOAD_ID_BYTES : 0);
+    }
+}
+
 struct wsclient *
 load_log_in(const char *url, const char *ca, const char *login)
 {

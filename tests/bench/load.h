@@ -19,6 +19,8 @@ enum load_batch_kind {
     LOAD_ACKS,
     LOAD_ACK_RESULTS,
 };
+#define LOAD_HAS_SEQ        0x0002 /* The flags of a publish. */
+#define LOAD_HAS_DURABILITY 0x0004
 #define LOAD_ID_BYTES       16
 #define LOAD_PUBLISH_BYTES  7 /* The flags, the size of the body and the durability. */
 #define LOAD_DELIVERY_BYTES 38
@@ -41,6 +43,11 @@ uint64_t load_get_number(const uint8_t *digits);
 
 /* Returns the position after `text` in the first bytes of the frame, or NULL. */
 const uint8_t *load_after(struct slice frame, const char *text);
+
+/* Reads an entry of a delivery batch, appends its id to `acks`, and returns its body. */
+struct slice load_ack_delivery(struct reader *entries, struct bytes *acks);
+/* Reads the entries of a batch of confirms or of ack results, and fails unless all are successes. */
+void load_check_results(struct reader *entries, uint8_t kind, uint16_t count);
 
 /* Connects to url, trusting the CA file `ca`, and sends the JSON request `login`.
  * Returns the client after a successful reply. The caller frees the client. */

@@ -32,7 +32,6 @@
  * rate is one that the consumers can sustain. */
 #define AHEAD_MAX       100000
 #define BATCH_MAX_BYTES (256u << 10)
-#define HAS_DURABILITY  0x0004
 
 struct client {
     struct wsclient *ws;
@@ -128,7 +127,7 @@ publish_batch(struct load *l, struct client *c)
     uint64_t count = MIN(WINDOW - c->unconfirmed, fitting);
     put_u16(l->frame.data + 1, (uint16_t)count);
     for (uint64_t i = 0; i < count; i++) {
-        bytes_put_u16(&l->frame, HAS_DURABILITY);
+        bytes_put_u16(&l->frame, LOAD_HAS_DURABILITY);
         bytes_put_u32(&l->frame, (uint32_t)l->size);
         bytes_put_u8(&l->frame, (uint8_t)l->durability);
         put_body(l);
@@ -142,15 +141,8 @@ ack_deliveries(struct load *l, struct client *c, struct reader *r, uint16_t coun
 {
     bytes_put_u8(&l->frame, LOAD_ACKS);
     bytes_put_u16(&l->frame, count);
-    for (uint16_t i = 0; i < count; i++) {
-        bytes_put_slice(&l->frame, read_slice(r, LOAD_ID_BYTES));
-        (void)read_slice(r, 8 + 4 + 1); /* The time, the delivery count and the type. */
-        size_t skipped = read_u8(r);
-        skipped += read_u32(r);
-        uint32_t size = read_u32(r);
-        (void)read_slice(r, skipped);
-        check_body(l, read_slice(r, size));
-    }
+    for (uint16_t i = 0; i < count; i++)
+        check_body(l, load_ack_delivery(r, &l->frame));
     send_frame(l, c);
 }
 
@@ -160,15 +152,10 @@ handle_batch(struct load *l, struct client *c, struct slice frame)
     struct reader r = reader_of(frame);
     uint8_t kind = read_u8(&r);
     uint16_t count = read_u16(&r);
-    require(kind == LOAD_DELIVERIES || kind == LOAD_CONFIRMS || kind == LOAD_ACK_RESULTS,
-            "a batch was rejected", frame);
     if (kind == LOAD_DELIVERIES) {
         ack_deliveries(l, c, &r, count);
     } else {
-        for (uint16_t i = 0; i < count; i++) {
-            require(read_u16(&r) == 0, "an entry of a batch was rejected", frame);
-            (void)read_slice(&r, kind == LOAD_CONFIRMS ? LOAD_ID_BYTES : 0);
-        }
+        load_check_results(&r, kind, count);
         c->unconfirmed -= kind == LOAD_CONFIRMS ? count : 0;
         *(kind == LOAD_CONFIRMS ? &l->confirmed : &l->acked) += count;
     }

@@ -206,7 +206,7 @@ publish(struct peer_client *c)
     end_frame(&c->out, start);
 
     start = begin_frame(&c->out, FRAME_BODY, 1);
-    generator_put_body(c);
+    generator_put_body(c, &c->out);
     end_frame(&c->out, start);
 }
 

@@ -49,6 +49,11 @@ def ticks(stat):
     return sum(map(int, stat.rpartition(")")[2].split()[11:13]))
 
 
+def two_digits(ratio):
+    """Returns the text of a ratio. The benchmarks cannot tell a third digit."""
+    return f"{ratio:#.2g}" if ratio < 9.95 else f"{ratio:.0f}"
+
+
 def write_properties(path, properties):
     path.write_text("".join(f"{key} = {value}\n" for key, value in properties.items()))
 
@@ -92,6 +97,7 @@ class Broker:
     """
 
     protocol = None
+    modes = ["single requests"]
 
     def start(self, directory, cleanup, env):
         """Starts a new cluster in the directory. The ExitStack `cleanup` ends it."""
@@ -120,7 +126,7 @@ class Broker:
         return sum(ticks(Path(f"/proc/{pid}/stat").read_text()) for pid in self.pids) * 1e6 / os.sysconf("SC_CLK_TCK")
 
     def generate(self, queue, first_node, **options):
-        options |= {"protocol": self.protocol, "queue": queue, "ca": self.ca, **self.options}
+        options = {"protocol": self.protocol, "queue": queue, "ca": self.ca} | self.options | options
         for i, pid in enumerate(self.pids):
             options |= {f"port{i}": self.ports[(first_node + i) % 3], f"pid{i}": pid}
         arguments = [f"{name}={value}" for name, value in options.items()]
@@ -133,17 +139,21 @@ class Broker:
         os.sync()  # Otherwise the data of the previous test would be written during this one.
         return self.generate(queue, leader + at_follower, **options)
 
-    def throughput(self, scale):
+    def warm_up(self, scale):
+        for mode in self.modes:
+            self.throughput(mode, 3 * scale)
+
+    def throughput(self, mode, seconds, **options):
         """Returns the number of `messages`, their duration `us`, and the servers' `cpu_us`."""
-        self.load("warm", clients=4, window=256, messages=round(5000 * scale))
-        return self.load("rate", clients=4, window=256, ms=round(12000 * scale))
+        return self.load(f"rate{time.monotonic_ns()}", clients=4, window=256, ms=round(1000 * seconds), **options)
 
 
 class Holdfast(Broker):
     protocol = "holdfast"
+    modes = ["single requests", "batches"]
 
-    def __init__(self, settings, durability=2, nodes=3):
-        self.settings, self.durability, self.ports = settings, durability, [27500 + i for i in range(nodes)]
+    def __init__(self, settings, durability=2, nodes=3, port=27500):
+        self.settings, self.durability, self.ports = settings, durability, [port + i for i in range(nodes)]
 
     def data_dir(self, i):
         return f"cluster/node{i + 1}/data"
@@ -159,9 +169,19 @@ class Holdfast(Broker):
         cluster = json.loads(self.local_cluster("up", *options))
         self.cluster, self.ca, self.pids = cluster, cluster["ca"], [node["pid"] for node in cluster["nodes"]]
         self.options = {"durability": self.durability, "queue": cluster["queue"]}
-        for role, fields in ("publisher", {}), ("subscriber", {"capacity": 256}):
-            login = {name: cluster["logins"][role][name] for name in ("username", "password")}
-            self.options[role] = json.dumps({**login, "role": role, "queuetype": "distribute", **fields})
+        self.options |= {"publisher": self.login("publisher"), "subscriber": self.login("subscriber", capacity=256)}
+
+    def login(self, role, **fields):
+        login = {name: self.cluster["logins"][role][name] for name in ("username", "password")}
+        return json.dumps({**login, "role": role, "queuetype": "distribute", **fields})
+
+    def throughput(self, mode, seconds):
+        batches = {
+            "protocol": "holdfast-batches",
+            "publisher": self.login("publisher", extended=True, batch=True, producerid=""),
+            "subscriber": self.login("subscriber", extended=True, batch=True, capacity=256),
+        }
+        return super().throughput(mode, seconds, **batches if mode == "batches" else {})
 
     def create_queue(self, queue):
         """All tests use the queue of local-cluster, which each of them leaves empty."""
@@ -177,10 +197,10 @@ class Holdfast(Broker):
 
 
 class Nats(Broker):
-    protocol, ports = "nats", [27201, 27202, 27203]
+    protocol = "nats"
 
-    def __init__(self, **jetstream):
-        self.jetstream = jetstream
+    def __init__(self, port=27201, **jetstream):
+        self.jetstream, self.ports = jetstream, [port + i for i in range(3)]
 
     def launch(self):
         routes = [f"nats-route://127.0.0.1:{port + CLUSTER_PORT_OFFSET}" for port in self.ports]

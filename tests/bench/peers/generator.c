@@ -128,11 +128,11 @@ print_samples(const char *name, struct bytes *samples)
 }
 
 void
-generator_put_body(struct peer_client *client)
+generator_put_body(struct peer_client *client, struct bytes *out)
 {
     struct generator *g = client->generator;
-    load_put_number(&client->out, g->published++);
-    bytes_put(&client->out, g->filler, g->body_bytes - LOAD_NUMBER_BYTES);
+    load_put_number(out, g->published++);
+    bytes_put(out, g->filler, g->body_bytes - LOAD_NUMBER_BYTES);
     bytes_put_u8(&g->is_delivered, false);
     client->published++;
     g->publish_us = clock_us(CLOCK_MONOTONIC);
@@ -188,6 +188,8 @@ static void
 client_write(struct peer_client *c)
 {
     size_t sent = 0;
+    if (c->generator->protocol->flush != NULL)
+        c->generator->protocol->flush(c);
     for (size_t size = 1; size > 0 && sent < c->out.size; sent += size)
         size = transferred(c, SSL_write(c->ssl, c->out.data + sent, (int)(c->out.size - sent)));
     drop_front(&c->out, sent);
@@ -346,7 +348,8 @@ add_idle_clients(struct generator *g, uint64_t count, uint64_t pause_us)
 static const struct peer_protocol *
 find_protocol(const char *name)
 {
-    const struct peer_protocol *all[] = {&PEER_AMQP, &PEER_HOLDFAST, &PEER_NATS};
+    const struct peer_protocol *all[] = {&PEER_AMQP, &PEER_HOLDFAST, &PEER_HOLDFAST_BATCHES,
+                                         &PEER_NATS};
     for (size_t i = 0; name != NULL && i < sizeof all / sizeof all[0]; i++)
         if (strcmp(name, all[i]->name) == 0)
             return all[i];

@@ -30,6 +30,7 @@ struct peer_client {
     bool is_upgraded;      /* Holdfast: the HTTP response has arrived. */
     uint64_t durability;   /* Holdfast: the durability of each publish. */
     uint64_t pending_acks; /* Holdfast: the acks without a reply. */
+    struct bytes batch;    /* Holdfast: the publishes that are not yet in the output. */
     uint64_t requested;    /* NATS: the messages that were pulled and have not arrived. */
     uint64_t delivery_tag; /* AMQP: the tag of the delivery whose body comes next. */
 };
@@ -42,12 +43,14 @@ struct peer_protocol {
     /* Handles the first frame of the input. Returns its size, or 0 if it is incomplete. */
     size_t (*parse)(struct peer_client *client, struct slice input);
     void (*publish)(struct peer_client *client);
+    /* Appends the publishes that the client has held back. It may be NULL. */
+    void (*flush)(struct peer_client *client);
 };
 
-extern const struct peer_protocol PEER_AMQP, PEER_HOLDFAST, PEER_NATS;
+extern const struct peer_protocol PEER_AMQP, PEER_HOLDFAST, PEER_HOLDFAST_BATCHES, PEER_NATS;
 
-/* Appends the next message's body_bytes, which need no escaping in JSON, to client->out. */
-void generator_put_body(struct peer_client *client);
+/* Appends the next message's body_bytes, which need no escaping in JSON, to `out`. */
+void generator_put_body(struct peer_client *client, struct bytes *out);
 /* Records that the server has confirmed `count` more publishes of the client. */
 void generator_confirm(struct peer_client *client, uint64_t count);
 /* Records a delivery. Fails if the body was altered or has been delivered before. */

@@ -21,10 +21,11 @@ TOOLS = "org.apache.kafka.tools"
 
 
 class Kafka(Broker):
-    ports = [27601, 27602, 27603]
-    servers = ",".join(f"127.0.0.1:{port}" for port in ports)
+    modes = ["batches"]
 
-    def __init__(self, replication="PLAINTEXT", is_log=False):
+    def __init__(self, port=27601, replication="PLAINTEXT", is_log=False):
+        self.ports = [port + i for i in range(3)]
+        self.servers = ",".join(f"127.0.0.1:{port}" for port in self.ports)
         self.replication = replication
         self.consumer = "ConsumerPerformance" if is_log else "ShareConsumerPerformance --threads 4"
         self.count_field = 4 if is_log else 5
@@ -119,6 +120,7 @@ class Kafka(Broker):
             f"{TOOLS}.{self.consumer} --bootstrap-server {self.servers} --command-config consumer --topic q "
             f"--group g --num-records {4 * each} --timeout 150000 --hide-header"
         )
+        os.sync()  # Otherwise the data of the previous test would be written during this one.
         time.sleep(3)  # The consumers join their group.
         start, cpu_us = time.time(), self.cpu_us()
         for _ in range(4):
@@ -134,9 +136,10 @@ class Kafka(Broker):
                 result = {"messages": count, "us": (end - start) * 1e6, "cpu_us": self.cpu_us() - cpu_us}
         if result.get("messages") != 4 * each:
             raise RuntimeError(f"{4 * each} messages were published, but the consumers reported {result}")
+        self.rate = max(self.rate, result["messages"] * 1e6 / result["us"])
         return result
 
-    def throughput(self, scale):
+    def warm_up(self, scale):
         admin = f"--bootstrap-server {self.servers} --command-config admin"
         self.run_tool(f"{TOOLS}.TopicCommand {admin} --create --topic q --partitions 1 --replication-factor 3")
         self.run_tool(
@@ -144,11 +147,12 @@ class Kafka(Broker):
             "--add-config share.auto.offset.reset=earliest"
         )
         # The JVMs warm up for four million messages or two minutes.
-        deadline, total, rate = time.monotonic() + 120 * scale, 0, 0
+        deadline, total, self.rate = time.monotonic() + 120 * scale, 0, 0
         while total < 4e6 * scale and time.monotonic() < deadline:
-            result = self.transfer(min(25 * rate or 50000, 1e6) * scale)
+            result = self.transfer(min(25 * self.rate or 50000, 1e6) * scale)
             total += result["messages"]
-            rate = max(rate, result["messages"] * 1e6 / result["us"])
             print(f"kafka warm-up: {result['cpu_us'] / result['messages']:.1f} µs per message", file=sys.stderr)
-        # The tools stop at a count and are still gaining speed, so this takes about 12 seconds.
-        return self.transfer(1.2 * rate * 12 * scale)
+
+    def throughput(self, mode, seconds):
+        """The tools stop at a count, which follows from the highest rate so far."""
+        return self.transfer(self.rate * seconds)

@@ -78,7 +78,7 @@ publish(struct peer_client *c)
 {
     bytes_printf(&c->out, "PUB s.%s _INBOX.%s%zu.%" PRIu64 " %zu\r\n", c->queue, c->queue,
                  c->number, c->published, c->body_bytes);
-    generator_put_body(c);
+    generator_put_body(c, &c->out);
     bytes_put_text(&c->out, "\r\n");
 }
 
