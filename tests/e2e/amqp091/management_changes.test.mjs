@@ -98,6 +98,22 @@ test("a script publishes with the routing, properties and permissions of AMQP", 
   assert.equal((await ch.checkQueue("jobs")).messageCount, 2);
 });
 
+test("a publish finds a host only if it was created or has an object", async () => {
+  const message = { routing_key: "none", payload: "a" };
+  const publishes = (host, ...result) =>
+    ["amq.default", "amq.topic"].map((name) => [`POST exchanges/${host}/${name}/publish`, message, ...result]);
+  await expect([
+    ...publishes("%2F", 200),
+    ...publishes("pos", 404, /vhost/),
+    ["PUT vhosts/created", {}, 201],
+    ["PUT queues/with-queue/a", { durable: true }, 201],
+    ["PUT exchanges/with-exchange/a", { durable: true }, 201],
+    ["PUT policies/with-policy/a", { pattern: "a", definition: { "max-length": 1 } }, 201],
+    ...["created", "with-queue", "with-exchange", "with-policy"].flatMap((host) => publishes(host, 200)),
+    ...publishes("with", 404, /vhost/),
+  ]);
+});
+
 test("an application can declare again what a script has declared", async () => {
   const args = { "x-max-length": 2, "x-dead-letter-exchange": "failed", "x-single-active-consumer": true };
   await expect([

@@ -8,6 +8,7 @@
 #include "admin/commands/management/walk.h"
 #include "base/text/text.h"
 #include "protocol/amqp091/message.h"
+#include "queue/policy.h"
 #include "rpc/transaction.h"
 
 #include <string.h>
@@ -137,6 +138,28 @@ read_publication(struct view *v, struct publication *p)
 
 /* --- The request --- */
 
+/* Returns true if the host of the path has a queue or, with is_topic, an exchange. */
+static bool
+host_has_object(const struct view *v, bool is_topic)
+{
+    char buffer[STORED_NAME_BYTES + 1];
+    const struct slice prefix = virtual_host_join(v->host, slice_from_text(""), is_topic, buffer);
+    const struct queue *first = state_queue_from(v->state, prefix, false);
+    return first != NULL && slice_begins_with(slice_from_text(first->name), buffer);
+}
+
+/* Fails the view and returns false if the host does not exist. The broker would only find the message
+ * unroutable, because every host has the standard exchanges. The search of view_search_host() visits
+ * every object, which is too slow for each message. */
+static bool
+find_host(struct view *v)
+{
+    return v->host.size == 0 || host_has_object(v, false) || host_has_object(v, true) ||
+           policy_find(v->state, POLICY_OF_HOST, v->host, slice_from_text("")) != NULL ||
+           policy_next_of(v->state, v->host, NULL) != NULL ||
+           view_fail(v, EXIT_NOT_FOUND, "the vhost has not been created, and has no objects");
+}
+
 /* Fails the view and returns false if the caller may not publish to the target. */
 static bool
 find_target(struct view *v, const struct amqp091_block *block, struct transaction_target *ret)
@@ -219,7 +242,8 @@ view_publish(struct view *v)
     struct transaction_target target;
     struct publish_fields message = {0};
     read_publication(v, &p);
-    if (v->exit == EXIT_DONE && find_target(v, &p.block, &target) && build_message(v, &p, &message))
+    if (v->exit == EXIT_DONE && find_target(v, &p.block, &target) && find_host(v) &&
+        build_message(v, &p, &message))
         submit(v, &target, &message);
     bytes_fini(&p.headers);
     bytes_fini(&p.encoded);
