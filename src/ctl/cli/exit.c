@@ -71,7 +71,8 @@ exit_of_connect(enum status status)
     case ST_NOTLEADER:
         return CTL_NO_LEADER;
     case ST_NOTFOUND: /* The queue does not exist. */
-    case ST_DENIED:   /* The server rejected the WebSocket upgrade. */
+        return CTL_NOT_FOUND;
+    case ST_DENIED: /* The server rejected the WebSocket upgrade. */
         return CTL_REFUSED;
     case ST_TIMEOUT:
         return CTL_TIMEOUT;

@@ -347,7 +347,8 @@ test("one context serves all commands, also if a node is down", async () => {
   assert.match(await good("status", env), /^node +role[^]* leader .* 127\.0\.0\.1:\d+\n[^]*problem/);
   assert.equal((await json("dlq redrive orders --all", env)).redriven, 1);
   assert.equal(await good("sub orders --count 1", env), "hello\n");
-  await bad("sub --host absent.q.localhost", EXIT.refused, /holdfastctl sub QUEUE/, env);
+  await bad("sub --host absent.q.localhost", EXIT.notFound, /holdfastctl sub QUEUE/, env);
+  await bad("sub absent", EXIT.notFound, /no queue absent/, env);
   await good("bench orders --count 1 --yes", env);
   await bad("pub orders x --context all --url https://localhost:1", EXIT.unreachable, /localhost:1/, env);
 });
@@ -459,7 +460,7 @@ test("with a wss context, pub uses the named queue, and never the queue of its a
     await good(`context set wss ${at(address)}`, env);
     await good("context use wss", env);
     const { id } = await json("pub named x", env);
-    await bad("pub absent x", EXIT.refused, /404|queue/, env);
+    await bad("pub absent x", EXIT.notFound, /404|queue/, env);
     assert.deepEqual([await count("named"), await count("kept")], [1, 1]);
     await good(`msg delete named ${id} --yes ${remote}`);
   }

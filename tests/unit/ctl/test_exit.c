@@ -27,6 +27,7 @@ static const struct {
                 {ST_INVALID, CTL_UNREACHABLE},
                 {ST_CORRUPT, CTL_FAILED},
                 {ST_NOTLEADER, CTL_NO_LEADER},
+                {ST_NOTFOUND, CTL_NOT_FOUND},
                 {ST_DENIED, CTL_REFUSED},
                 {ST_TIMEOUT, CTL_TIMEOUT},
                 {ST_CLOSED, CTL_UNREACHABLE},
