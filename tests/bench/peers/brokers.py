@@ -252,8 +252,8 @@ class Nats(Broker):
 class RabbitMQ(Broker):
     protocol, epmd_port = "amqp", 27100
 
-    def __init__(self, nodes, has_tls=False):
-        self.has_tls = has_tls
+    def __init__(self, nodes, has_tls=False, plugins=(), settings=None):
+        self.has_tls, self.plugins, self.settings = has_tls, plugins, settings or {}
         self.ports = [27101 + i for i in range(nodes)]
         self.nodes = [f"n{i}@localhost" for i in range(nodes)]
 
@@ -279,7 +279,7 @@ class RabbitMQ(Broker):
         }
 
     def launch(self):
-        (self.dir / "plugins").write_text("[].\n")
+        (self.dir / "plugins").write_text(f"[{','.join(self.plugins)}].\n")
         (self.dir / ".erlang.cookie").write_text(os.urandom(16).hex())
         (self.dir / ".erlang.cookie").chmod(0o400)
         self.cleanup.callback(wait_for, "the killed nodes to exit", lambda: not any(map(is_listening, self.ports)))
@@ -293,6 +293,7 @@ class RabbitMQ(Broker):
                 "log.file.level": "warning",
                 "cluster_formation.peer_discovery_backend": "classic_config",
                 **{f"cluster_formation.classic_config.nodes.{j}": node for j, node in enumerate(self.nodes, 1)},
+                **self.settings,
             }
             write_properties(self.dir / f"{i}.conf", config)
             self.spawn("rabbitmq-server", env=self.environment(i))
