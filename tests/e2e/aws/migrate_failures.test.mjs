@@ -31,13 +31,13 @@ async function fill(source, queue, large) {
 }
 
 for (const verb of ["from", "to"])
-  test(`in migrate ${verb}, no message passes one of its group that is too large`, async () => {
+  test(`in migrate ${verb}, no message passes one of its group that is too large, and --follow ends`, async () => {
     const [source, target] = verb === "from" ? [f.old, f.fresh] : [f.fresh, f.old];
     const queue = await fill(source, `large-${verb}.fifo`, 4);
     const limit = (MaximumMessageSize) =>
       target.sqs("SetQueueAttributes", queue, { Attributes: { MaximumMessageSize } });
     await limit("1024");
-    await f.exits(EXIT.refused, command(verb, queue));
+    await f.exits(EXIT.refused, [...command(verb, queue), "--follow", "--idle", "1"]);
     const first = await arrived(target, queue);
     assert.deepEqual(byGroup(first), { __proto__: null, ...byGroup(NUMBERS), 1: [1] });
     await limit("4096");
@@ -54,6 +54,34 @@ test("a full target takes the messages in their order", async () => {
   await until(async () => all.push(...(await arrived(f.fresh, queue))) >= NUMBERS.length);
   await moving;
   assert.deepEqual(byGroup(all), byGroup(NUMBERS));
+});
+
+test("a queue that is full in bytes holds up no other queue, and is reported while those move", async () => {
+  const bodies = NUMBERS.slice(0, 30).map((n) => `${n}`.padEnd(100));
+  for (const side of [f.old, f.fresh]) for (const queue of ["sized", "steady"]) await side.sqs("CreateQueue", queue);
+  await f.exits(0, ["queue", "set", "sized", "max-length-bytes=1000"]);
+  await f.old.send(
+    "sized",
+    bodies.map((MessageBody) => ({ MessageBody })),
+  );
+  // Each count finds a new message in the other queue.
+  f.intercept = async (action, body) => {
+    if (action === "GetQueueAttributes" && body.includes("steady")) await f.old.send("steady", [{ MessageBody: "x" }]);
+  };
+  const moving = f.ctl([...command("from", "sized"), "--queue", "steady", "--follow", "--idle", "1"]);
+  let notes = "";
+  moving.child.stderr.on("data", (text) => (notes += text));
+  try {
+    await until(async () => (await f.fresh.counts("steady"))[0] >= 3 && notes.includes("for the queue 'sized'"));
+    f.intercept = () => undefined;
+    const all = [];
+    await until(async () => all.push(...(await arrived(f.fresh, "sized"))) >= bodies.length);
+    assert.deepEqual(all.sort(), bodies.map(Number).sort());
+    const { code, out } = await moving;
+    assert.deepEqual([code, out.includes("redelivered")], [0, false], out + notes);
+  } finally {
+    moving.child.kill("SIGKILL");
+  }
 });
 
 test("a kill of the tool before a deletion loses nothing", async () => {

@@ -14,6 +14,7 @@
 #include "base/minmax.h"
 #include "base/now.h"
 #include "base/text/printable.h"
+#include "base/topic_name.h"
 #include "ctl/cli/interrupt.h"
 #include "ctl/cli/progress.h"
 #include "ctl/commands/migrate/cluster_side.h"
@@ -66,16 +67,23 @@ pause_briefly(struct copy *c)
     return c->plan.source->keep_alive_cb(c->plan.source, &c->batch);
 }
 
+/* Reports a wait if its timer *note_ms is due. Starts the timer if it is 0. */
+static void
+note_wait(struct copy *c, uint64_t *note_ms, const char *what)
+{
+    const uint64_t now_ms = now_monotonic_ms();
+    *note_ms = *note_ms ?: now_ms + NOTE_AFTER_MS;
+    if (now_ms >= *note_ms) {
+        ctl_progress_end(&c->progress);
+        ctl_note(c->o, "waiting for %s", what);
+        *note_ms = now_ms + NOTE_EVERY_MS;
+    }
+}
+
 static enum ctl_exit
 wait_for(struct copy *c, const char *what)
 {
-    const uint64_t now_ms = now_monotonic_ms();
-    c->note_ms = c->note_ms ?: now_ms + NOTE_AFTER_MS;
-    if (now_ms >= c->note_ms) {
-        ctl_progress_end(&c->progress);
-        ctl_note(c->o, "waiting for %s", what);
-        c->note_ms = now_ms + NOTE_EVERY_MS;
-    }
+    note_wait(c, &c->note_ms, what);
     return pause_briefly(c);
 }
 
@@ -264,8 +272,7 @@ store(struct copy *c, struct migrate_batch *batch)
         if (interrupt_is_pending())
             until_ms = min_u64(until_ms, now_monotonic_ms() + GRACE_MS);
         c->is_abandoned = now_monotonic_ms() >= until_ms;
-        if (c->plan.source->can_park && now_monotonic_ms() >= park_ms &&
-            parked_bytes(c) < PARKED_BYTES)
+        if (now_monotonic_ms() >= park_ms && parked_bytes(c) < PARKED_BYTES)
             for (size_t i = 0; i < batch->count; i++)
                 if (batch->items[i].queue == batch->full)
                     park(batch, i);
@@ -370,10 +377,21 @@ take_turn(struct copy *c, struct migrate_queue *q, uint64_t wanted, uint64_t *re
 /* What a pass has found. */
 struct pass {
     uint64_t taken;
-    bool is_behind; /* True if a turn has ended with counted messages left. */
-    bool has_later; /* True if the source has messages that can move now or later. */
-    const struct migrate_queue *blocked; /* A queue whose target is full or missing, or NULL. */
+    bool is_behind;  /* True if a turn has ended with counted messages left. */
+    bool has_later;  /* True if the source has messages that can move now or later. */
+    bool is_blocked; /* True if the target of a queue is full or missing. */
 };
+
+/* Each queue has its own timer, so that the progress of the others does not hide its wait. */
+static void
+note_blocked(struct copy *c, struct migrate_queue *q, struct pass *pass)
+{
+    char what[FOREIGN_TEXT_BYTES + 64];
+    (void)snprintf(what, sizeof what, "the queue '%s', which is %s at the target", q->name,
+                   q->is_missing ? "missing" : "full");
+    note_wait(c, &q->note_ms, q->parked != NULL ? q->parked->waits_for : what);
+    pass->is_blocked = true;
+}
 
 static enum ctl_exit
 visit(struct copy *c, struct migrate_queue *q, struct pass *pass)
@@ -384,20 +402,27 @@ visit(struct copy *c, struct migrate_queue *q, struct pass *pass)
         const enum ctl_exit code = retry_parked(c, q);
         pass->taken += before - q->unsent;
         pass->has_later = pass->is_behind = true;
-        pass->blocked = q->parked != NULL ? q : pass->blocked;
+        if (q->parked != NULL)
+            note_blocked(c, q, pass);
         return code;
     }
     if (q->rule == RULE_TEMPORARY || q->rule == RULE_STREAM || is_stopping(c, q))
         return CTL_DONE;
-    pass->has_later |= q->ready + q->pending > 0;
+    pass->has_later |= q->pending > 0 || (q->ready > 0 && q->rule != RULE_COPY);
     if (q->rule != RULE_COPY)
         return CTL_DONE;
     if (q->ready > 0 && (q->is_missing ? c->o->is_follow : q->capacity == 0))
-        pass->blocked = q;
+        note_blocked(c, q, pass);
+    else if (q->ready == 0)
+        q->note_ms = 0;
     const uint64_t limit = q->is_missing ? 0 : min_u64(q->capacity, MIGRATE_TURN_MESSAGES);
     const uint64_t wanted = has_exact_count ? min_u64(limit, q->ready) : limit;
     uint64_t taken = 0;
     const enum ctl_exit code = wanted > 0 ? take_turn(c, q, wanted, &taken) : CTL_DONE;
+    /* SQS counts the rest of a refused message's FIFO group as ready, but never delivers it. */
+    const bool is_behind_refused = !has_exact_count && q->refused > 0 && wanted > 0 && taken == 0 &&
+                                   name_is_fifo(slice_from_text(q->name));
+    pass->has_later |= q->ready > 0 && !is_behind_refused;
     pass->taken += taken;
     pass->is_behind |= taken > 0 && (has_exact_count ? taken < q->ready : taken >= wanted);
     return code;
@@ -417,7 +442,7 @@ is_finished(struct copy *c, const struct pass *pass)
         c->tries = 0;
     if (c->o->is_follow)
         return c->empty_passes >= 2 && now_ms >= c->busy_ms + idle_ms;
-    if (pass->is_behind || pass->blocked != NULL || parked_bytes(c) > 0)
+    if (pass->is_behind || pass->is_blocked || parked_bytes(c) > 0)
         return false;
     if (pass->taken > 0)
         return ++c->final_passes > FINAL_PASSES;
@@ -429,7 +454,6 @@ static enum ctl_exit
 run_pass(struct copy *c)
 {
     struct pass pass = {};
-    char what[FOREIGN_TEXT_BYTES + 64];
     enum ctl_exit code = CTL_DONE;
     for (size_t i = 0; code == CTL_DONE && i < c->chosen.count; i++)
         code = visit(c, c->chosen.items[i], &pass);
@@ -438,17 +462,10 @@ run_pass(struct copy *c)
     if (code != CTL_DONE)
         return code;
     c->is_last = interrupt_is_pending() || is_finished(c, &pass);
-    if (c->is_last) {
+    if (c->is_last)
         c->listed_ms = 0;
-    } else if (pass.taken == 0 && pass.blocked != NULL && pass.blocked->parked != NULL) {
-        code = wait_for(c, pass.blocked->parked->waits_for);
-    } else if (pass.taken == 0 && pass.blocked != NULL) {
-        (void)snprintf(what, sizeof what, "the queue '%s', which is %s at the target",
-                       pass.blocked->name, pass.blocked->is_missing ? "missing" : "full");
-        code = wait_for(c, what);
-    } else if (pass.taken == 0) {
+    else if (pass.taken == 0)
         code = pause_briefly(c);
-    }
     return code != CTL_DONE ? code : count(c);
 }
 

@@ -525,8 +525,7 @@ rabbit_source_open(const struct options *o,
                                         .reset_cb = reset_cb,
                                         .put_clients_cb = put_clients_cb,
                                         .close_cb = close_cb,
-                                        .has_exact_counts = true,
-                                        .can_park = true};
+                                        .has_exact_counts = true};
     const enum ctl_exit code = rabbit_link_open(&s->link);
     if (code == CTL_DONE)
         *ret_source = &s->source;

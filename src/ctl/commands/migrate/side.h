@@ -49,7 +49,8 @@ struct migrate_queue {
     /* Set by the loop: */
     uint64_t moved;
     uint64_t redelivered;
-    uint64_t unsent; /* The received messages that are parked, or whose wait a signal has ended. */
+    uint64_t note_ms; /* When its wait for the target must be reported, or 0. */
+    uint64_t unsent;  /* The received messages that are parked, or whose wait a signal has ended. */
     struct migrate_batch *parked; /* NULL or the received messages that wait for space. */
     uint64_t
         refused; /* The messages that stay at the source, because the target cannot store them. */
@@ -104,7 +105,8 @@ struct migrate_source {
                                 struct migrate_batch *batch,
                                 bool *ret_has_more);
     /* Acknowledges the items with ITEM_STORED. Hides those with ITEM_REFUSED from receive_cb until
-     * close_cb. Returns those with ITEM_UNSENT to their queues, at the latest in close_cb. */
+     * close_cb. Returns those with ITEM_UNSENT to their queues, at the latest in close_cb. Those with
+     * ITEM_PARKED stay hidden until a later call settles them. */
     enum ctl_exit (*settle_cb)(struct migrate_source *s, const struct migrate_batch *batch);
     /* Keeps the connection alive and the batch hidden. It is called repeatedly while the loop waits. */
     enum ctl_exit (*keep_alive_cb)(struct migrate_source *s, const struct migrate_batch *batch);
@@ -116,7 +118,6 @@ struct migrate_source {
     void (*close_cb)(struct migrate_source *s);
     /* If false, receive_cb is also called for more than `ready` messages, and for empty queues. */
     bool has_exact_counts;
-    bool can_park; /* True if settle_cb leaves items with ITEM_PARKED unacknowledged and hidden. */
 };
 
 /* An implementation embeds this struct as its first member. */

@@ -12,6 +12,7 @@
 #include "ctl/commands/migrate/sqs_queues.h"
 #include "ctl/commands/migrate/sqs_side.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -40,6 +41,8 @@ struct hidden_message {
     struct sqs_queue *queue;
     char *handle;
     enum fate fate;
+    uint64_t tag;
+    bool is_refused;
 };
 
 struct sqs_source {
@@ -47,9 +50,8 @@ struct sqs_source {
     const struct options *o;
     struct aws *aws;
     struct sqs_queue *queues;
-    /* An array of struct hidden_message. It begins with the refused ones, and an item's tag is its index. */
-    struct bytes hidden;
-    size_t refused_count;
+    struct bytes hidden; /* An array of struct hidden_message, in the order of their tags. */
+    uint64_t last_tag;
     uint64_t renewed_ms;
 };
 
@@ -141,17 +143,18 @@ conclude(struct sqs_source *s)
         }
     }
     s->hidden.size = kept * sizeof *all;
-    s->refused_count = kept;
     return code;
 }
 
-static void
-mark_for_release(struct sqs_source *s, size_t first)
+static enum ctl_exit
+release(struct sqs_source *s, bool includes_refused)
 {
     size_t count;
     struct hidden_message *all = hidden_of(s, &count);
-    for (size_t i = first; i < count; i++)
-        all[i].fate = FATE_RELEASE;
+    for (size_t i = 0; i < count; i++)
+        if (includes_refused || !all[i].is_refused)
+            all[i].fate = FATE_RELEASE;
+    return conclude(s);
 }
 
 static void
@@ -164,16 +167,27 @@ renew_if_due(struct sqs_source *s)
     (void)carry_out(s, FATE_RENEW);
 }
 
+static int
+compare_tag_cb(const void *tag, const void *message)
+{
+    const uint64_t a = *(const uint64_t *)tag, b = ((const struct hidden_message *)message)->tag;
+    return (a > b) - (a < b);
+}
+
 static enum ctl_exit
 settle_cb(struct migrate_source *source, const struct migrate_batch *batch)
 {
     struct sqs_source *s = (struct sqs_source *)source;
     size_t count;
     struct hidden_message *all = hidden_of(s, &count);
-    mark_for_release(s, s->refused_count);
-    for (const struct migrate_item *i = batch->items; i < batch->items + batch->count; i++)
-        if (i->outcome != ITEM_UNSENT)
-            all[i->tag].fate = i->outcome == ITEM_STORED ? FATE_DELETE : FATE_RENEW;
+    for (const struct migrate_item *i = batch->items; i < batch->items + batch->count; i++) {
+        struct hidden_message *m = bsearch(&i->tag, all, count, sizeof *all, compare_tag_cb);
+        assert(m != NULL);
+        m->is_refused = i->outcome == ITEM_REFUSED;
+        m->fate = i->outcome == ITEM_STORED   ? FATE_DELETE
+                  : i->outcome == ITEM_UNSENT ? FATE_RELEASE
+                                              : FATE_RENEW;
+    }
     return conclude(s);
 }
 
@@ -187,17 +201,14 @@ keep_alive_cb(struct migrate_source *source, const struct migrate_batch *)
 static enum ctl_exit
 reset_cb(struct migrate_source *source)
 {
-    struct sqs_source *s = (struct sqs_source *)source;
-    mark_for_release(s, s->refused_count);
-    return conclude(s);
+    return release((struct sqs_source *)source, false);
 }
 
 static void
 close_cb(struct migrate_source *source)
 {
     struct sqs_source *s = (struct sqs_source *)source;
-    mark_for_release(s, 0);
-    (void)conclude(s);
+    (void)release(s, true);
     for (struct sqs_queue *queue; (queue = s->queues) != NULL; mem_free(queue))
         s->queues = queue->next;
     bytes_fini(&s->hidden);
@@ -307,9 +318,10 @@ add_messages(struct sqs_source *s,
     struct sqs_received r;
     sqs_received_init(&r, response);
     while (batch->count < MIGRATE_UNACKED_MAX && sqs_received_next(&r)) {
-        struct hidden_message m = {queue, mem_calloc(1, r.handle.size + 1), FATE_RENEW};
+        struct hidden_message m = {queue, mem_calloc(1, r.handle.size + 1), FATE_RENEW,
+                                   .tag = ++s->last_tag};
         struct migrate_item *item = migrate_batch_add(batch, q, &r.message);
-        item->tag = s->hidden.size / sizeof m;
+        item->tag = m.tag;
         item->is_redelivered = r.is_redelivered;
         memcpy(m.handle, r.handle.data, r.handle.size);
         bytes_put(&s->hidden, &m, sizeof m);
