@@ -134,6 +134,15 @@ for (const [verb, source, target] of [
     assert.deepEqual([moved, row.sized.redelivered], [2100, 0]);
   });
 
+test("a quorum queue with a single active consumer and a limit moves in both directions", async () => {
+  const single = { maxLength: 3, arguments: { "x-queue-type": "quorum", "x-single-active-consumer": true } };
+  const host = await Host.create("single", { single });
+  await fill(host.from, "single", numbers(3));
+  assert.equal((await host.move()).moved, 3);
+  assert.equal((await resultOf(host.start("to", "--yes"))).row.single.redelivered, 0);
+  assert.deepEqual(await drain(host.from, "single"), numbers(3));
+});
+
 test("the others pass a message that is too large, which stays at the source", async () => {
   const host = await Host.create("large", { jobs: {} });
   host.ctl("queue", "set", "jobs", "max-message-bytes=1024");

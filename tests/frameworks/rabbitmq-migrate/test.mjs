@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { test } from "node:test";
-import { closeAll, connect, get, openChannel, publish } from "../../e2e/amqp091/support.mjs";
+import { closeAll, connect, consume, get, openChannel, publish } from "../../e2e/amqp091/support.mjs";
 import { EXIT } from "../../e2e/lib/ctl.mjs";
 import { until } from "../../e2e/lib/harness.mjs";
 import { drain, fill, numbers, resultOf, startMigration } from "../../e2e/lib/migration.mjs";
@@ -32,6 +32,13 @@ async function disconnectTool() {
   for (const { name, client_properties: client } of await (await api("GET", "connections")).json())
     if (client?.connection_name === "holdfastctl migrate")
       await api("DELETE", `connections/${encodeURIComponent(name)}`).catch(() => {});
+}
+
+/** Creates a user of RabbitMQ who may read all queues, and whose password is its name. Returns its URL. */
+async function addUser(name, tags, write) {
+  await api("PUT", `users/${name}`, { password: name, tags });
+  await api("PUT", `permissions/%2F/${name}`, { configure: ".*", write, read: ".*" });
+  return RABBITMQ_URL.replace("//", `//${name}:${name}@`);
 }
 
 test("migrate moves messages from RabbitMQ and back", async (t) => {
@@ -93,12 +100,50 @@ test("migrate moves messages from RabbitMQ and back", async (t) => {
         assert.deepEqual([String(content), properties.userId], [body, undefined]);
       }
       assert.equal((await resultOf(run, EXIT.refused)).row.limited.refused, 1);
-      const hasExchange = async () => (await (await api("GET", "exchanges")).text()).includes("migrate.limited");
-      assert.ok(await hasExchange());
       await rabbit.deleteQueue("limited");
-      await until(async () => !(await hasExchange()));
     },
   );
+
+  /** Checks that `run` waits at a queue with space for two messages, and loses none of numbers(5). */
+  async function checkLimit(run, queue) {
+    await until(() => run.stderr.includes(`'${queue}', which is full`) || run.child.exitCode !== null, WAIT_MS);
+    for (const body of numbers(5)) assert.equal(String((await get(rabbit, queue)).content), body);
+    await resultOf(run);
+  }
+
+  await t.test("the way back respects an operator policy without statistics", async (t) => {
+    const disableStatistics = (value) =>
+      shell(`rabbitmqctl eval "application:set_env(rabbitmq_management, disable_management_stats, ${value})."`);
+    disableStatistics(true);
+    t.after(() => disableStatistics(false));
+    for (const [name, pattern, priority, length] of [
+      ["outranked", "^capped", -1, 0],
+      ["applied", "^capped$", 0, 2],
+      ["unrelated", "^nothing$", 1, 0],
+    ])
+      await api("PUT", `operator-policies/%2F/${name}`, { pattern, priority, definition: { "max-length": length } });
+    await declare("capped");
+    await fill(here, "capped", numbers(5));
+    await checkLimit(start("to", "capped"), "capped");
+  });
+
+  await t.test("the way back respects the limit of a queue that is created meanwhile", async () => {
+    await declare("first");
+    await here.assertQueue("late");
+    await fill(here, "first", ["x"]);
+    const run = start("to", undefined, "--follow");
+    await until(() => countOf(rabbit, "first"), WAIT_MS);
+    await rabbit.assertQueue("late", { maxLength: 2 });
+    await fill(here, "late", numbers(5));
+    await until(() => countOf(rabbit, "late"), WAIT_MS);
+    try {
+      for (const body of numbers(5)) assert.equal(String((await get(rabbit, "late")).content), body);
+    } finally {
+      run.child.kill("SIGINT");
+      await run.ended;
+      for (const queue of ["first", "late"]) await rabbit.deleteQueue(queue);
+    }
+  });
 
   await t.test("messages that exceed the target's limit in bytes wait without a redelivery", async () => {
     const bodies = numbers(1500).map((n) => n.padStart(100));
@@ -143,14 +188,65 @@ test("migrate moves messages from RabbitMQ and back", async (t) => {
     assert.ok(clients.every((client) => client.startsWith("guest at 127.0.0.1:")));
   });
 
-  await t.test("a quorum queue without a leader does not count as empty", async () => {
-    await declare("silent", QUORUM);
-    await fill(rabbit, "silent", numbers(3));
-    shell(`rabbitmqctl eval "ra:stop_server(quorum_queues, {'%2F_silent', node()})."`);
-    assert.equal(await countOf(rabbit, "silent"), 0);
-    const { status, stdout, stderr } = await start("from", "silent").ended;
-    assert.equal(status, EXIT.unreachable, stdout + stderr);
+  await t.test("after the way back, a worker may publish a retry to the address of its delivery", async (t) => {
+    const permit = (write) => addUser("worker", "", write);
+    const worker = await openChannel(await connect(await permit("^(amq\\.default|tasks)$")));
+    t.after(() => api("DELETE", "users/worker"));
+    const retry = async () => {
+      const { fields, content } = await get(worker, "work");
+      await publish(worker, fields.exchange, fields.routingKey, `${content} again`);
+      return [fields.routingKey, ...(await drain(rabbit, "work"))];
+    };
+    await declare("work");
+    await declare("audit");
+    await here.assertExchange("tasks", "topic");
+    await here.bindQueue("work", "tasks", "#");
+    for (const exchange of ["", "tasks"]) {
+      await publish(here, exchange, "work", "a");
+      await resultOf(start("to", "work"));
+      assert.deepEqual(await retry(), ["work", "a again"]);
+    }
+
+    await publish(here, "tasks", "mail.send", "b");
+    const refused = await resultOf(start("to", "work"), EXIT.denied);
+    assert.match(refused.stderr, /'worker'.*write permission on the exchange 'holdfast.migrate.work'/);
+    // A user who is not an administrator sees only who consumes.
+    const { consumerTag } = await consume(worker, "work");
+    await until(async () => (await (await api("GET", "consumers")).text()).includes("worker"), WAIT_MS, 500);
+    const mover = [await addUser("mover", "management", ".*"), ...BROKER.slice(1), "--queue", "work"];
+    const unknown = await resultOf(startMigration(fixture.cluster, ["to", ...mover]), EXIT.denied);
+    assert.match(unknown.stderr, /'worker'.*tag administrator/);
+    await worker.cancel(consumerTag);
+    assert.deepEqual([await countOf(here, "work"), await countOf(rabbit, "work")], [1, 0]);
+
+    await permit("^(amq\\.default|tasks|holdfast\\.migrate\\..*)$");
+    await resultOf(start("to", "work"));
+    assert.deepEqual(await retry(), ["mail.send", "b again"]);
+
+    // The default exchange would also route by this header.
+    await publish(here, "", "work", "c", { CC: "audit" });
+    await resultOf(start("to", "work"));
+    assert.deepEqual([await drain(rabbit, "work"), await drain(here, "audit")], [["c"], ["c"]]);
+    assert.equal(await countOf(rabbit, "audit"), 0);
+
+    const hasExchange = async () => (await (await api("GET", "exchanges")).text()).includes("migrate.work");
+    assert.ok(await hasExchange());
+    await rabbit.deleteQueue("work");
+    await until(async () => !(await hasExchange()));
   });
+
+  for (const [queue, isSingle] of [
+    ["silent", false],
+    ["silent-single", true],
+  ])
+    await t.test(`the quorum queue ${queue}, which has no leader, does not count as empty`, async () => {
+      await declare(queue, { arguments: { ...QUORUM.arguments, "x-single-active-consumer": isSingle } });
+      await fill(rabbit, queue, numbers(3));
+      shell(`rabbitmqctl eval "ra:stop_server(quorum_queues, {'%2F_${queue}', node()})."`);
+      assert.equal(await countOf(rabbit, queue), 0);
+      const { status, stdout, stderr } = await start("from", queue).ended;
+      assert.equal(status, EXIT.unreachable, stdout + stderr);
+    });
 
   await t.test("a kill of RabbitMQ loses nothing", async () => {
     const bodies = numbers(4 * COUNT);

@@ -67,6 +67,12 @@ enum ctl_exit rabbit_link_count(struct rabbit_link *l,
                                 void (*count_cb)(struct migrate_queue *q,
                                                  struct rabbit_count count)) MUST_USE;
 
+/* Counts a quorum queue for which rabbit_link_count() has found neither messages nor consumers. RabbitMQ
+ * also reports that if the queue has no leader or is slow to answer, and this function then fails.
+ * The user needs read permission. If the queue does have messages, one of them is redelivered. */
+enum ctl_exit
+rabbit_link_recount(struct rabbit_link *l, const char *queue, uint64_t *ret_messages) MUST_USE;
+
 /* Returns the id of a method frame, or 0 for another frame. */
 static inline amqp_method_number_t
 rabbit_method_of(const amqp_frame_t *frame)

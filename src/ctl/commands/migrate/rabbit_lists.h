@@ -2,7 +2,7 @@
 #ifndef HF_CTL_COMMANDS_MIGRATE_RABBIT_LISTS_H
 #define HF_CTL_COMMANDS_MIGRATE_RABBIT_LISTS_H
 
-#include "base/json/json.h"
+#include "base/json/json_tree.h"
 #include "ctl/transport/foreign_broker.h"
 
 /* In the path of a list, %s stands for the virtual host. */
@@ -19,9 +19,15 @@ enum ctl_exit rabbit_list_read(const struct options *o,
                                rabbit_row_cb *row_cb,
                                void *ctx) MUST_USE;
 
-/* Calls row_cb twice for each queue, because neither of the API's lists is sufficient. The first row is
- * complete, but can be several seconds old. The second has the current policy, but may lack the
- * operator policy and the sizes. */
+/* Works like rabbit_list_read() for any JSON value. The caller frees the zeroed *ret_tree in any case. */
+enum ctl_exit rabbit_tree_read(const struct options *o,
+                               const struct foreign_broker *b,
+                               const char *path,
+                               struct json_node *ret_tree) MUST_USE;
+
+/* Calls row_cb several times for each queue, because none of the API's lists is sufficient. The first row
+ * can be several seconds old. The later ones are current, but lack the sizes. Each policy that applies
+ * to the queue is in at least one row. */
 enum ctl_exit rabbit_queues_read(const struct options *o,
                                  const struct foreign_broker *b,
                                  rabbit_row_cb *row_cb,

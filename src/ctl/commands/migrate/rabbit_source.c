@@ -315,14 +315,12 @@ cancel(struct rabbit_source *s)
     return rabbit_link_send(&s->link, AMQP_BASIC_CANCEL_METHOD, &method);
 }
 
-/* Adds the first message of the queue to the batch, if there is one. Sets *ret_ready to the number of
- * messages that were ready. */
+/* Adds the first message of the queue to the batch, if there is one. */
 static enum ctl_exit
-get_first(struct rabbit_source *s, struct migrate_batch *batch, uint64_t *ret_ready)
+get_first(struct rabbit_source *s, struct migrate_batch *batch)
 {
     amqp_basic_get_t get = {.queue = amqp_cstring_bytes(s->queue->name)};
     amqp_frame_t frame = {};
-    *ret_ready = 0;
     enum ctl_exit code = rabbit_link_send(&s->link, AMQP_BASIC_GET_METHOD, &get);
     while (code == CTL_DONE && rabbit_method_of(&frame) != AMQP_BASIC_GET_OK_METHOD) {
         if (rabbit_method_of(&frame) == AMQP_BASIC_GET_EMPTY_METHOD)
@@ -332,25 +330,21 @@ get_first(struct rabbit_source *s, struct migrate_batch *batch, uint64_t *ret_re
     if (code != CTL_DONE)
         return code;
     const amqp_basic_get_ok_t ok = *(amqp_basic_get_ok_t *)frame.payload.method.decoded;
-    *ret_ready = (uint64_t)ok.message_count + 1;
     return add_delivery(
         s, (amqp_basic_deliver_t){{}, ok.delivery_tag, ok.redelivered, ok.exchange, ok.routing_key},
         batch);
 }
 
-/* RabbitMQ counts a quorum queue as empty if it has no leader or is slow to answer. basic.get fails or
- * waits instead. */
 static enum ctl_exit
 verify_cb(struct migrate_source *source, struct migrate_queues *queues)
 {
     struct rabbit_source *s = (struct rabbit_source *)source;
     enum ctl_exit code = CTL_DONE;
     for (size_t i = 0; code == CTL_DONE && i < queues->count; i++) {
-        struct migrate_queue *q = s->queue = queues->items[i];
-        if (is_declared(q) && data_of(q)->is_quorum && !data_of(q)->refuses_get &&
-            q->rule == RULE_COPY && q->ready + q->pending + q->refused + q->unsent == 0)
-            code = get_first(s, &s->early, &q->ready);
-        migrate_batch_clear(&s->early);
+        struct migrate_queue *q = queues->items[i];
+        if (is_declared(q) && data_of(q)->is_quorum && q->rule == RULE_COPY &&
+            q->ready + q->pending + q->refused + q->unsent == 0)
+            code = rabbit_link_recount(&s->link, q->name, &q->ready);
     }
     return code;
 }
@@ -362,9 +356,8 @@ probe(struct rabbit_source *s, struct migrate_batch *batch)
 {
     const size_t first = batch->count;
     struct amqp091_properties p;
-    uint64_t ready;
-    const enum ctl_exit code = get_first(s, batch, &ready);
-    if (code != CTL_DONE || ready == 0 ||
+    const enum ctl_exit code = get_first(s, batch);
+    if (code != CTL_DONE || batch->count == first ||
         !amqp091_properties_read(migrate_batch_message(batch, first).properties, &p) ||
         p.values[AMQP091_PROPERTY_EXPIRATION].data == NULL)
         return code;

@@ -1,9 +1,9 @@
 /* Publishes the messages of the copy loop to a RabbitMQ virtual host, with confirms.
  *
- * Each queue gets a fanout exchange, so that a message keeps its routing key and reaches only that
- * queue. The exchange lasts as long as the queue, because a worker such as Celery's publishes a
- * retry to the exchange of the delivery. A queue at its length limit may drop its oldest messages,
- * so the target sends no more than the limit leaves space for. */
+ * A message keeps its routing key and reaches only its queue, through the default exchange or through a
+ * fanout exchange of that queue. The latter lasts as long as the queue, because workers publish their
+ * retries to it. A queue at its length limit may drop its oldest messages, so the target sends no
+ * more than the limit leaves space for. */
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/minmax.h"
@@ -11,6 +11,7 @@
 #include "ctl/cli/answer.h"
 #include "ctl/commands/migrate/rabbit_link.h"
 #include "ctl/commands/migrate/rabbit_lists.h"
+#include "ctl/commands/migrate/rabbit_retries.h"
 #include "ctl/commands/migrate/rabbit_side.h"
 
 #include <stdlib.h>
@@ -26,6 +27,8 @@
 struct target_queue {
     uint64_t max_messages; /* The limits are UINT64_MAX if the queue has none. */
     uint64_t max_bytes;
+    bool is_listed; /* False if its limits are unknown. */
+    bool is_quorum;
     uint64_t ready;
     uint64_t listed_bytes; /* The size of its ready messages according to the management API. */
     bool has_size;         /* False if the management API reports no size. */
@@ -37,6 +40,7 @@ struct target_queue {
 struct rabbit_target {
     struct migrate_target target;
     struct rabbit_link link;
+    struct rabbit_retries *retries;
     uint64_t epoch;    /* The number of the connection. */
     uint64_t next_tag; /* The number of the next publish on the channel. */
     uint64_t listed_ms;
@@ -88,6 +92,8 @@ queue_row_cb(void *ctx, const char *name, const struct json_object *row)
     data->max_messages = min_u64(data->max_messages, rabbit_row_limit(row, "max-length"));
     data->max_bytes = min_u64(data->max_bytes, rabbit_row_limit(row, "max-length-bytes"));
     data->listed_bytes = max_u64(data->listed_bytes, reply_u64(row, "message_bytes_ready"));
+    data->is_listed = true;
+    data->is_quorum = slice_equal_text(reply_text(row, "type"), "quorum");
     data->has_size |= json_find(row, "message_bytes_ready") != NULL;
 }
 
@@ -101,7 +107,7 @@ list_if_due(struct rabbit_target *t)
         struct target_queue *data = t->listed.items[i]->target_data;
         data->max_messages = data->max_bytes = UINT64_MAX;
         data->listed_bytes = 0;
-        data->has_size = false;
+        data->has_size = data->is_listed = false;
     }
     enum ctl_exit code = rabbit_queues_read(l->o, l->broker, queue_row_cb, t);
     t->listed_ms = code == CTL_DONE ? now_monotonic_ms() : 0;
@@ -117,17 +123,33 @@ store_count_cb(struct migrate_queue *q, struct rabbit_count count)
     q->capacity = count.ready;
 }
 
+static bool
+is_limited(const struct target_queue *data)
+{
+    return data->max_messages != UINT64_MAX || data->max_bytes != UINT64_MAX;
+}
+
 static enum ctl_exit
 count(struct rabbit_target *t, struct migrate_queues *queues)
 {
     enum ctl_exit code = connect_if_closed(t);
     if (code == CTL_DONE)
-        code = list_if_due(t);
-    if (code == CTL_DONE)
         code = rabbit_link_count(&t->link, queues, store_count_cb);
+    for (size_t i = 0; code == CTL_DONE && i < queues->count; i++) {
+        struct target_queue *data = data_of(t, queues->items[i]->name);
+        if (queues->items[i]->is_missing)
+            data->is_listed = false;
+        else if (!data->is_listed)
+            t->listed_ms = 0;
+    }
+    if (code == CTL_DONE)
+        code = list_if_due(t);
     for (size_t i = 0; code == CTL_DONE && i < queues->count; i++) {
         struct migrate_queue *q = queues->items[i];
         struct target_queue *data = data_of(t, q->name);
+        if (data->is_quorum && is_limited(data) && !q->is_missing && !q->has_target_consumer &&
+            q->capacity == 0)
+            code = rabbit_link_recount(&t->link, q->name, &q->capacity);
         data->ready = q->capacity;
         if (data->ready == 0 || now_monotonic_ms() > data->sent_ms + STALE_MS + LIST_EVERY_MS)
             data->sent_bytes = 0;
@@ -204,10 +226,11 @@ struct published {
     struct migrate_item *items[MIGRATE_UNACKED_MAX]; /* An element becomes NULL with its confirm. */
     size_t count;
     uint64_t first_tag;
+    bool has_return;
 };
 
-/* A return does not say which message it is about. It means that the binding has gone, so no later
- * confirm counts. */
+/* A return does not say which message it is about. It means that the queue or its binding has gone, so
+ * no later confirm counts. */
 static enum ctl_exit
 await_confirms(struct rabbit_target *t, struct published *sent, struct target_queue *data)
 {
@@ -219,8 +242,11 @@ await_confirms(struct rabbit_target *t, struct published *sent, struct target_qu
         if (code != CTL_DONE)
             return code;
         const amqp_method_number_t id = rabbit_method_of(&frame);
-        if (id == AMQP_BASIC_RETURN_METHOD)
+        if (id == AMQP_BASIC_RETURN_METHOD) {
+            sent->has_return = true;
             data->bound_epoch = 0;
+            data->is_listed = false;
+        }
         if (id != AMQP_BASIC_ACK_METHOD && id != AMQP_BASIC_NACK_METHOD)
             continue;
         const amqp_basic_ack_t *ack = frame.payload.method.decoded;
@@ -229,7 +255,7 @@ await_confirms(struct rabbit_target *t, struct published *sent, struct target_qu
         const uint64_t last = (is_ack ? ack->delivery_tag : nack->delivery_tag) - sent->first_tag;
         for (uint64_t i = (is_ack ? ack->multiple : nack->multiple) ? oldest : last;
              i <= last && last < sent->count; i++) {
-            if (sent->items[i] != NULL && is_ack && data->bound_epoch != 0)
+            if (sent->items[i] != NULL && is_ack && !sent->has_return)
                 sent->items[i]->outcome = ITEM_STORED;
             sent->items[i] = NULL;
         }
@@ -246,6 +272,30 @@ has_space(const struct target_queue *data, uint64_t body_bytes)
            data->listed_bytes + data->sent_bytes + body_bytes <= data->max_bytes;
 }
 
+/* Sets is_default[i] for each unsent item from `first` to end - 1, and binds `fanout` if one needs it. */
+static enum ctl_exit
+choose_exchanges(struct rabbit_target *t,
+                 const struct migrate_batch *batch,
+                 size_t first,
+                 size_t end,
+                 const char *fanout,
+                 bool *is_default)
+{
+    const char *queue = batch->items[first].queue->name;
+    struct target_queue *data = data_of(t, queue);
+    enum ctl_exit code = CTL_DONE;
+    for (size_t i = first; code == CTL_DONE && i < end; i++) {
+        if (batch->items[i].outcome != ITEM_UNSENT)
+            continue;
+        const struct moved_message m = migrate_batch_message(batch, i);
+        code = rabbit_retries_choose(t->retries, queue, fanout, &m, &is_default[i]);
+        if (code == CTL_DONE && !is_default[i] && data->bound_epoch != t->epoch &&
+            (code = bind_exchange(t, queue, amqp_cstring_bytes(fanout))) == CTL_DONE)
+            data->bound_epoch = t->epoch;
+    }
+    return code;
+}
+
 /* Sends the unsent items from `first` to end - 1, which have the same queue. */
 static enum ctl_exit
 send_items(struct rabbit_target *t, struct migrate_batch *batch, size_t first, size_t end)
@@ -256,11 +306,12 @@ send_items(struct rabbit_target *t, struct migrate_batch *batch, size_t first, s
     const amqp_bytes_t exchange = exchange_of(q->name, buffer);
     struct published sent = {.first_tag = t->next_tag};
     enum ctl_exit code = CTL_DONE;
-    if (data->max_messages != UINT64_MAX || data->max_bytes != UINT64_MAX || t->listed_ms == 0)
+    bool is_default[MIGRATE_UNACKED_MAX];
+    if (is_limited(data) || !data->is_listed || t->listed_ms == 0)
         code = count(t, &(struct migrate_queues){&q, 1});
-    if (code == CTL_DONE && data->bound_epoch != t->epoch &&
-        (code = bind_exchange(t, q->name, exchange)) == CTL_DONE)
-        data->bound_epoch = t->epoch;
+    if (code != CTL_DONE || q->is_missing)
+        return code;
+    code = choose_exchanges(t, batch, first, end, buffer, is_default);
     for (size_t i = first; code == CTL_DONE && i < end; i++) {
         struct migrate_item *item = &batch->items[i];
         if (item->outcome == ITEM_UNSENT &&
@@ -271,7 +322,9 @@ send_items(struct rabbit_target *t, struct migrate_batch *batch, size_t first, s
             continue;
         if (!has_space(data, item->body_bytes))
             break;
-        if ((code = publish(t, exchange, batch, i)) != CTL_DONE || item->outcome != ITEM_UNSENT)
+        if ((code = publish(t, is_default[i] ? amqp_empty_bytes : exchange, batch, i)) !=
+                CTL_DONE ||
+            item->outcome != ITEM_UNSENT)
             continue;
         sent.items[sent.count++] = item;
         data->ready++;
@@ -314,7 +367,8 @@ send_cb(struct migrate_target *target, struct migrate_batch *batch)
         for (; code == CTL_DONE && at < end; at++)
             if (batch->items[at].outcome == ITEM_UNSENT) {
                 (void)snprintf(batch->waits_for, sizeof batch->waits_for,
-                               "the queue '%s': it is full", item->queue->name);
+                               "the queue '%s': it is %s", item->queue->name,
+                               item->queue->is_missing ? "missing" : "full");
                 batch->full = item->queue;
                 return CTL_DONE;
             }
@@ -334,6 +388,7 @@ close_cb(struct migrate_target *target)
 {
     struct rabbit_target *t = (struct rabbit_target *)target;
     rabbit_link_close(&t->link);
+    rabbit_retries_free(t->retries);
     migrate_queues_fini(&t->listed);
     mem_free(t);
 }
@@ -347,6 +402,7 @@ rabbit_target_open(const struct options *o,
     *t = (struct rabbit_target){
         .target = {.check_cb = check_cb, .send_cb = send_cb, .close_cb = close_cb},
         .link = {.o = o, .broker = b},
+        .retries = rabbit_retries_new(o, b),
         .max_body_bytes = UINT64_MAX,
         .proven_bytes = PROVEN_BYTES};
     enum ctl_exit code = connect_if_closed(t);
