@@ -103,7 +103,7 @@ async function readSpool(round, key) {
 }
 
 async function checkContents({ contents, rounds, access_key: key }) {
-  const actual = readContents(node.socket);
+  const actual = await readContents(node.socket);
   // The node may have appended events and statistics since the generator read them.
   const truncate = (lists, known, names) => names.forEach((name) => lists[name].splice(known[name].length));
   truncate(actual, contents, ["audit", "notifications"]);
@@ -113,13 +113,44 @@ async function checkContents({ contents, rounds, access_key: key }) {
   for (const [round, values] of Object.entries(rounds)) {
     await useRound(round, values, key);
     if (`${round}-spooled` in contents.topics) await readSpool(round, key);
+    // A migrated dead letter knows its source.
+    if (`${round}-migrated` in contents.queues)
+      assert.equal(cluster.ctl(1, "dlq", "redrive", "--all", "--queue", `${round}-migrated`).moved, 1);
   }
 }
 
+/** Restores what a bin has from format version 3 on: a definition, later messages, a lag and the key of its removal. */
+function undoRemovals(round, { id, secret }) {
+  const ctl = (...args) => cluster.ctl(1, ...args);
+  const [removed, deleted, purged] = ["removed", "lag-deleted", "lag-purged"].map((name) => `${round}-${name}`);
+  assert.partialDeepStrictEqual(ctl("trash", "restore", removed, "--all"), {
+    created: true,
+    moved: 4,
+    left_out_count: 0,
+  });
+  assert.partialDeepStrictEqual(ctl("queue", "show", removed), {
+    settings: { "dead-letter-queue": `${round}-rejects`, "max-deliveries": 7 },
+    tags: { team: "billing" },
+  });
+  assert.deepEqual(
+    ctl("schedule", "list", "--queue", removed).schedules.map(({ name }) => name),
+    ["kept"],
+  );
+  ctl("pub", "--topic", `${round}-bare`, "after the undo");
+  assert.equal(ctl("queue", "show", removed).messages, 5);
+
+  writeFileSync(pathOf(1, "team.key"), `${id}:${secret}\n`, { mode: 0o600 });
+  const remote = ["--url", node.admin, "--ca", cluster.info.ca, "--key-file", pathOf(1, "team.key")];
+  ctl("queue", "set", purged, "max-messages=6");
+  assert.equal(JSON.parse(printed("--json", "trash", "restore", purged, "--all", ...remote)).moved, 6);
+  assert.equal(ctl("trash", "restore", deleted, "--all", "--dry-run").moved, 6);
+}
+
 /** Checks the bins, and then restores those with adopted segments. */
-function checkTrash({ trash, rounds }) {
-  assert.deepEqual(withKnownFields(readTrash(node.socket), trash), trash);
-  for (const round of Object.keys(rounds)) {
+async function checkTrash({ trash, rounds }) {
+  assert.deepEqual(withKnownFields(await readTrash(node.socket), trash), trash);
+  for (const [round, { team }] of Object.entries(rounds)) {
+    if (team) undoRemovals(round, team);
     cluster.ctl(1, "trash", "restore", `${round}-purged`, "--all");
     assert.equal(cluster.ctl(1, "queue", "show", `${round}-purged`).messages, 400);
   }
@@ -164,7 +195,7 @@ async function checkMembers(file, expected) {
   assert.match(readFileSync(pathOf(3, "log"), "utf8"), /event=snapshot\.restored/);
   await cluster.leadBy(3);
   await checkContents(expected);
-  if (expected.trash) checkTrash(expected);
+  if (expected.trash) await checkTrash(expected);
 
   cluster.run("kill", "3");
   await cluster.waitLeader(3);
