@@ -97,7 +97,7 @@ leader_begin(void)
         .term = ++world->lead_count,
         .applied_index = world->last_index,
         .peer_count = 1,
-        .peers = {{.id = CLIENT_NODE, .last_heard_ms = GATEWAY_MS}},
+        .peers = {{.id = CLIENT_NODE, .is_voter = true, .last_heard_ms = GATEWAY_MS}},
     };
     node_attach();
     broker_lead(world->broker, now_ms, now_ms);
