@@ -377,6 +377,20 @@ ask_and_answer(void)
     }
 }
 
+/* Writes moved messages. The tool repeats its request if the reply is lost, as in a leader change. */
+static void
+move_in(void)
+{
+    write_moved();
+    for (unsigned i = compare_is_on() ? 0 : below(3); i > 0; i--) {
+        if (chance(LEADER_CHANGES, 50))
+            change_leader();
+        else if (below(2) == 0)
+            receive_messages();
+        play_new_line("rewrite");
+    }
+}
+
 /* --- Seeds --- */
 
 static const struct {
@@ -395,6 +409,7 @@ static const struct {
     {change_queue, ALWAYS, 3, 1},
     {retry_publish, DEDUPLICATION, 5, 0},
     {repeat_publish, ALWAYS, 5, 0},
+    {move_in, MOVED_MESSAGES, 6, 1},
     {change_consumer, TIMEOUTS, 2, 0},
     {inspect_object, ALWAYS, 2, 0},
     {run_harmless_command, OTHER_SETTINGS, 4, 0},

@@ -72,6 +72,7 @@ enum feature {
     SHORTAGES,
     LEADER_CHANGES,
     BACKUPS,
+    MOVED_MESSAGES,
     FEATURES
 };
 
@@ -177,6 +178,7 @@ void delete_object(void);
 
 /* The operations of traffic.c. */
 void publish_messages(void);
+void write_moved(void);
 void retry_publish(void);
 void repeat_publish(void);
 void change_consumer(void);

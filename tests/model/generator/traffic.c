@@ -233,6 +233,26 @@ publish_messages(void)
         last_with_ids = p;
 }
 
+void
+write_moved(void)
+{
+    const char *target = some_queue();
+    const bool is_sqs = is_fifo(target) || below(2) == 0;
+    const unsigned count = 1 + below(draw.burst);
+    /* An old format version refuses moved messages, which the plain run of a comparison would store. */
+    if (draw.next_serial + count >= SERIAL_MAX / 2 || (compare_is_on() && !model.has_bin_notes))
+        return;
+    add("%s publish %s first=%u count=%u", is_sqs ? "sqs" : "amqp091", target, draw.next_serial,
+        count);
+    draw.next_serial += count;
+    add("size=%u moved", below(4) == 0 ? 8 + below(4 * draw.size) : draw.size);
+    if (is_sqs && (chance(MESSAGE_KEYS, draw.has_one_key ? 100 : 80) || is_fifo(target)))
+        add("key=%s", draw.has_one_key ? "a" : one_of("a ab abc"));
+    if (chance(COLORS, 80))
+        add("color=%s", one_of("red blue"));
+    emit();
+}
+
 /* Begins a line that publishes new messages with the options of p. Returns false if it cannot. */
 static bool
 add_repetition(const struct publish *p)
