@@ -14,10 +14,13 @@ if !ENABLE_FUZZ
 COLD_DIRS = admin backup client command config ctl diagnostics metrics node offline server
 COLD_OBJECTS = $(foreach name,$(COLD_DIRS),src/$(name)/%.o)
 $(COLD_OBJECTS): CFLAGS += $(HF_TEST_CFLAGS)
+# CI compiles most test cases only here. They are not optimized, so gcc reports no false positives.
+tests/unit/%.o: HF_TEST_CFLAGS += $(WERROR)
 endif
 endif
 
-.PHONY: unit-programs
+.PHONY: unit-programs other-test-programs
+other-test-programs: $(filter-out tests/unit/%,$(check_PROGRAMS)) check-next-edits
 unit-programs: $(filter tests/unit/% tests/trace/%,$(check_PROGRAMS))
 
 include $(srcdir)/tests/unit/base.mk

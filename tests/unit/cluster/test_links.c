@@ -510,8 +510,6 @@ links_suite(void)
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, frames_of_all_sizes_arrive_in_order_and_intact);
-    tcase_add_test(tcase,
-                   a_blocked_loop_sends_pulses_for_a_limited_time_and_keeps_its_frames_intact);
     tcase_add_test(tcase, thousands_of_small_frames_arrive_in_order);
     tcase_add_test(tcase, peers_learn_the_version_of_each_other);
     tcase_add_test(tcase, a_stopped_peer_is_reported_refused);
@@ -524,6 +522,12 @@ links_suite(void)
     tcase_add_test(tcase, a_port_in_use_is_reported);
     tcase_add_test(tcase, a_link_changes_its_key_at_the_record_limit_and_continues);
     tcase_add_test(tcase, the_end_of_an_inbound_link_does_not_change_whether_a_peer_is_silent);
+    suite_add_tcase(suite, tcase);
+    tcase = tcase_create("pulse"); /* CI runs this case under ThreadSanitizer. */
+    tcase_add_checked_fixture(tcase, setup, teardown);
+    tcase_set_timeout(tcase, 60);
+    tcase_add_test(tcase,
+                   a_blocked_loop_sends_pulses_for_a_limited_time_and_keeps_its_frames_intact);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -314,10 +314,14 @@ suite_node(void)
     tcase_add_test(t, certificate_reload_is_atomic);
     tcase_add_test(t, old_tls_and_weak_ciphers_are_refused);
     tcase_add_test(t, tls_1_2_is_served);
-    tcase_add_test(t, a_drain_closes_all_within_its_time);
     tcase_add_test(t, traffic_of_a_queue_is_counted_with_tls);
     tcase_add_test(t, accepting_resumes_after_descriptor_exhaustion);
     tcase_add_test(t, net_can_be_closed_with_open_connections);
+    suite_add_tcase(s, t);
+    t = tcase_create("deadlines"); /* CI runs only the first case under ThreadSanitizer. */
+    tcase_set_timeout(t, 60);
+    tcase_add_checked_fixture(t, set_up, tear_down);
+    tcase_add_test(t, a_drain_closes_all_within_its_time);
     suite_add_tcase(s, t);
     t = tcase_create("native");
     tcase_set_tags(t, "native"); /* QEMU truncates TCP_INFO. */
