@@ -1,4 +1,5 @@
 // Moves messages between a real RabbitMQ and a cluster with `holdfastctl migrate`, for what only RabbitMQ has.
+// HF_MIGRATE_MESSAGES changes the number of messages that move while processes are killed.
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { test } from "node:test";
@@ -10,6 +11,7 @@ import { RABBITMQ_API_URL, RABBITMQ_URL, startRabbitMQ } from "../rabbitmq.mjs";
 import { Fixture } from "../support.mjs";
 
 const COUNT = 5000;
+const KILLED_COUNT = Number(process.env.HF_MIGRATE_MESSAGES ?? 40000);
 const WAIT_MS = 300000;
 const QUORUM = { arguments: { "x-queue-type": "quorum" } };
 const BROKER = [RABBITMQ_URL.replace("//", "//guest:guest@"), "--management", RABBITMQ_API_URL, "--json", "--yes"];
@@ -48,6 +50,25 @@ test("migrate moves messages from RabbitMQ and back", async (t) => {
   const key = fixture.cluster.info.access_key;
   const here = await openChannel(await connect(fixture.node.amqp_login, { key }));
   const declare = (queue, options) => Promise.all([rabbit, here].map((channel) => channel.assertQueue(queue, options)));
+
+  // This test moves all queues, so it runs before the others leave messages behind.
+  await t.test("the way back respects the limit of a queue that is created meanwhile", async () => {
+    await declare("first");
+    await here.assertQueue("late");
+    await fill(here, "first", ["x"]);
+    const run = start("to", undefined, "--follow");
+    await until(() => countOf(rabbit, "first"), WAIT_MS);
+    await rabbit.assertQueue("late", { maxLength: 2 });
+    await fill(here, "late", numbers(5));
+    await until(() => countOf(rabbit, "late"), WAIT_MS);
+    try {
+      for (const body of numbers(5)) assert.equal(String((await get(rabbit, "late")).content), body);
+    } finally {
+      run.child.kill("SIGINT");
+      await run.ended;
+      for (const queue of ["first", "late"]) await rabbit.deleteQueue(queue);
+    }
+  });
 
   await t.test(
     "a signal leaves a quorum queue without redeliveries, and the order stays in both directions",
@@ -125,24 +146,6 @@ test("migrate moves messages from RabbitMQ and back", async (t) => {
     await declare("capped");
     await fill(here, "capped", numbers(5));
     await checkLimit(start("to", "capped"), "capped");
-  });
-
-  await t.test("the way back respects the limit of a queue that is created meanwhile", async () => {
-    await declare("first");
-    await here.assertQueue("late");
-    await fill(here, "first", ["x"]);
-    const run = start("to", undefined, "--follow");
-    await until(() => countOf(rabbit, "first"), WAIT_MS);
-    await rabbit.assertQueue("late", { maxLength: 2 });
-    await fill(here, "late", numbers(5));
-    await until(() => countOf(rabbit, "late"), WAIT_MS);
-    try {
-      for (const body of numbers(5)) assert.equal(String((await get(rabbit, "late")).content), body);
-    } finally {
-      run.child.kill("SIGINT");
-      await run.ended;
-      for (const queue of ["first", "late"]) await rabbit.deleteQueue(queue);
-    }
   });
 
   await t.test("messages that exceed the target's limit in bytes wait without a redelivery", async () => {
@@ -248,18 +251,36 @@ test("migrate moves messages from RabbitMQ and back", async (t) => {
       assert.equal(status, EXIT.unreachable, stdout + stderr);
     });
 
-  await t.test("a kill of RabbitMQ loses nothing", async () => {
-    const bodies = numbers(4 * COUNT);
+  await t.test("kills of the tool, the leader and RabbitMQ lose nothing", async (t) => {
+    const bodies = numbers(KILLED_COUNT);
     await declare("killed", QUORUM);
-    await fill(rabbit, "killed", bodies);
-    const run = start("from", "killed", "--queue", "silent");
-    await until(() => countOf(here, "killed"), WAIT_MS, 1);
+    for (let i = 0; i < bodies.length; i += COUNT) await fill(rabbit, "killed", bodies.slice(i, i + COUNT));
+    const leader = await fixture.cluster.waitLeader();
+    const survivor = await openChannel(await connect(fixture.cluster.info.nodes[leader % 3].amqp_login, { key }));
+    const follow = (...more) => start("from", "killed", "--queue", "silent", "--follow", ...more);
+    async function reach(share, event) {
+      const arrived = () => countOf(survivor, "killed").then((count) => count >= share * KILLED_COUNT && count);
+      t.diagnostic(`${event} after ${await until(arrived, WAIT_MS, 1)} messages`);
+    }
+    const killed = follow();
+    await reach(0.1, "killed the tool");
+    killed.child.kill("SIGKILL");
+    await killed.ended;
+    const run = follow();
+    await reach(0.4, "killed the leader");
+    process.kill(fixture.cluster.pids()[leader - 1], "SIGKILL");
+    await reach(0.7, "killed RabbitMQ");
     await shell.restart();
+    await until(() => run.stderr.includes("connecting again"), WAIT_MS);
     // The tool gives up if RabbitMQ starts slowly.
-    if ((await run.ended).status !== EXIT.done)
-      await resultOf(start("from", "killed", "--queue", "silent", "--follow", "--idle", "5"));
-    assert.match(run.stderr, /connecting again/);
-    assert.deepEqual([...new Set(await drain(here, "killed"))].sort(), bodies.sort());
-    assert.deepEqual(await drain(here, "silent"), numbers(3));
+    await until(async () => run.child.exitCode !== null || (await countOf(survivor, "silent")) >= 3, WAIT_MS);
+    run.child.kill("SIGTERM");
+    await run.ended;
+    await resultOf(follow("--idle", "5"));
+    const arrived = await drain(survivor, "killed");
+    const distinct = new Set(arrived);
+    t.diagnostic(`${arrived.length - distinct.size} messages were repeated`);
+    assert.deepEqual([bodies.filter((body) => !distinct.has(body)).slice(0, 10), distinct.size], [[], KILLED_COUNT]);
+    assert.deepEqual(await drain(survivor, "silent"), numbers(3));
   });
 });
