@@ -229,6 +229,10 @@ void
 model_observe(const struct observation *o)
 {
     model.now_ms = o->at_ms;
+    /* An SQS request with a deleted access key settles nothing. */
+    if (o->type == SAW_SETTLEMENT && o->client == model.line->client &&
+        strstr(model.result->text, "InvalidClientTokenId") != NULL)
+        return;
     withdrawn_observe(o);
     if (o->type == SAW_DEFINITION) {
         definitions_unbind_key(o);
