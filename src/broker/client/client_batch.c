@@ -6,6 +6,7 @@
 #include "broker/core/outbox.h"
 #include "broker/delivery/forward.h"
 #include "broker/delivery/settle.h"
+#include "broker/delivery/trim.h"
 #include "broker/publish/publish.h"
 
 BATCH_ASSERT_BOUNDED(CLIENT_BATCH_ENTRIES, 0);
@@ -35,14 +36,20 @@ handle_publishes(struct broker *b, struct client *c, struct request *r)
 {
     struct client_batch *batch = r->batch;
     bool fits = fits_entry(c->lq->queue, batch);
+    bool rejects_by_length = trim_has_length_limit(c->lq->queue) && !queue_drops_head(c->lq->queue);
+    bool is_stored = false;
     uint64_t required_batch = BATCH_NONE;
     for (uint32_t i = 0; i < batch->count; i++) {
         struct client_batch_entry *entry = &batch->entries[i];
+        /* A length limit must not count an earlier entry for which a consumer is ready. */
+        if (rejects_by_length && is_stored)
+            publish_dispatch(b, c->lq);
         struct publish_result result = {.code = fits ? entry->parser_code : FAILURE_REQUEST_SIZE};
         if (result.code == FAILURE_NONE)
             result = publish_one(b, c, &batch->publishes[i]);
         else
             rejections_add(b, c->lq->queue, c->tenant, result.code, 1);
+        is_stored = result.is_stored;
         entry->id = result.id;
         entry->outcome = result.outcome;
         if (result.code != FAILURE_NONE)

@@ -3,7 +3,8 @@
  * The entries are checked and applied one after another, with the same functions as single
  * requests. All log records that the request causes go into one log entry, together
  * with its reply (broker/core/reply_log.h). The broker dispatches messages to consumers once
- * for the whole batch, after the reply. */
+ * for the whole batch, after the reply. Only a queue that rejects publishes at its length limit is
+ * also dispatched between the entries. */
 #ifndef HF_BROKER_CLIENT_BATCH_H
 #define HF_BROKER_CLIENT_BATCH_H
 

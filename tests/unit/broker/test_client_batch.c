@@ -118,6 +118,19 @@ START_TEST(each_rejected_publish_has_its_own_code_and_is_counted)
 }
 END_TEST
 
+START_TEST(a_length_limit_does_not_count_the_entries_that_a_consumer_takes)
+{
+    set_setting(&w, SETTING_ON_OVERFLOW, ON_OVERFLOW_REJECT);
+    set_setting(&w, SETTING_MAX_LENGTH, 1);
+    log_in(SUBSCRIBER, ROLE_SUBSCRIBER);
+    world_send(&w, publishes(PUBLISHER, _i == 0 ? "1111" : "0000"));
+    commit();
+    for (uint32_t i = 0; i < 4; i++)
+        ck_assert_uint_eq(client_batch_code(last_reply, i), i < 3 ? 0 : FAILURE_LENGTH_LIMIT);
+    ck_assert_uint_eq(delivery_count, 2);
+}
+END_TEST
+
 START_TEST(acks_free_capacity_and_fail_for_messages_that_are_not_in_flight)
 {
     static const uint32_t messages[] = {1, 2, 0, 1};
@@ -155,6 +168,7 @@ suite_client_batch(void)
     tcase_add_checked_fixture(c, set_up, tear_down);
     tcase_add_test(c, mixed_durabilities_share_one_synced_entry_for_which_the_reply_waits);
     tcase_add_test(c, each_rejected_publish_has_its_own_code_and_is_counted);
+    tcase_add_loop_test(c, a_length_limit_does_not_count_the_entries_that_a_consumer_takes, 0, 2);
     tcase_add_test(c, acks_free_capacity_and_fail_for_messages_that_are_not_in_flight);
     tcase_add_test(c, a_subscriber_cannot_publish_in_a_batch);
     suite_add_tcase(s, c);
