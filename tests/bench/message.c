@@ -15,7 +15,9 @@
  * The broker runs as the leader. The apply stages are the work of each follower. */
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "protocol/stream.h"
 #include "protocol/websocket/batch.h"
+#include "protocol/websocket/combine.h"
 #include "protocol/websocket/frame.h"
 #include "protocol/websocket/reply.h"
 #include "protocol/websocket/request.h"
@@ -192,12 +194,15 @@ parse(struct bench *b, uint64_t conn, enum login_role role)
     const struct request_source speaker = {conn, .role = role, .type = QUEUE_DISTRIBUTE};
     if (b->uses_batches && !ws_batch_parse(&speaker, b->payloads[0], &b->requests))
         fail("out of memory");
+    struct mail_list singles = {NULL, NULL};
     for (int i = 0; !b->uses_batches && i < GROUP; i++) {
         struct request *r = request_parse(b->parser, &speaker, true, b->payloads[i]);
         if (r == NULL || r->code != 0)
             fail("a request was refused");
-        mail_list_add(&b->requests, &r->rpc.mail);
+        r->charged_bytes = (uint32_t)(b->payloads[i].size + sizeof *r + STREAM_REQUEST_BYTES);
+        mail_list_add(&singles, &r->rpc.mail);
     }
+    ws_combine(singles.first, &b->requests);
 }
 
 static inline void
@@ -246,16 +251,27 @@ commit(struct bench *b)
         blob_put(b->entries[i]);
 }
 
+static void
+write_reply(void *out, const struct request *r)
+{
+    static const struct reply_names names = {.instance_type = "self-hosted", .region = "local"};
+    size_t begin = ws_encode_begin(out);
+    reply_format(r, &names, out);
+    ws_encode_end(out, begin, WS_TEXT);
+}
+
 static inline void
 write_json(struct bench *b, const struct rpc_msg *rpc)
 {
-    static const struct reply_names names = {.instance_type = "self-hosted", .region = "local"};
-    size_t begin = ws_encode_begin(&b->written);
-    if (rpc->kind == RPC_DELIVERY)
+    if (rpc->kind == RPC_DELIVERY) {
+        size_t begin = ws_encode_begin(&b->written);
         delivery_format(CONTAINER_OF(rpc, const struct delivery, rpc), &b->written);
-    else
-        reply_format(CONTAINER_OF(rpc, const struct request, rpc), &names, &b->written);
-    ws_encode_end(&b->written, begin, WS_TEXT);
+        ws_encode_end(&b->written, begin, WS_TEXT);
+    } else if (rpc->kind == RPC_BATCH) {
+        ws_split_reply(CONTAINER_OF(rpc, const struct request, rpc), write_reply, &b->written);
+    } else {
+        write_reply(&b->written, CONTAINER_OF(rpc, const struct request, rpc));
+    }
 }
 
 /* Appends a delivery or the results of a request, without the header of its frame. */

@@ -6,6 +6,7 @@
  * their replies. No request may then be counted as pending. */
 #include "protocol/websocket/websocket.h"
 
+#include "protocol/websocket/combine.h"
 #include "rpc/admin_request.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/protocol/sockets.h"
@@ -93,6 +94,9 @@ reply_all(struct sockets *s)
             r->reply.after = AFTER_LOGOUT;
         else if (r->ends)
             r->reply.after = AFTER_CLOSE;
+        /* The protocol counts the other entries, but gets no replies after it has ended. */
+        if (ws_is_combined(r) && s->stream.ending != ENDING_NONE)
+            s->stream.pending_requests -= r->batch->count - 1;
         sockets_deliver(s, &r->rpc);
     }
 }

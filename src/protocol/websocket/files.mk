@@ -4,6 +4,7 @@ src_protocol_websocket_libwebsocket_a_SOURCES = \
 	src/protocol/websocket/batch.h \
 	src/protocol/websocket/batch_format.c src/protocol/websocket/batch_parse.c \
 	src/protocol/websocket/control.c src/protocol/websocket/control.h \
+	src/protocol/websocket/combine.c src/protocol/websocket/combine.h \
 	src/protocol/websocket/deflate.c src/protocol/websocket/deflate.h \
 	src/protocol/websocket/delivery.c \
 	src/protocol/websocket/extensions.c src/protocol/websocket/extensions.h \

@@ -14,6 +14,7 @@
 #include "protocol/amqp/amqp.h"
 #include "protocol/amqp091/amqp091.h"
 #include "protocol/http/http.h"
+#include "protocol/websocket/combine.h"
 #include "protocol/websocket/websocket.h"
 #include "queue/state.h"
 #include "rpc/api_request.h"
@@ -442,7 +443,7 @@ connections_deliver(struct rpc_msg *rpc)
     if (rpc->kind <= RPC_REFUSED) {
         const struct request *r = CONTAINER_OF(rpc, struct request, rpc);
         stream_count_reply(&c->stream, r->charged_bytes, r->expected_bytes);
-        c->unapplied -= c->unapplied > 0;
+        c->unapplied -= (unsigned)min_u64(c->unapplied, ws_is_combined(r) ? r->batch->count : 1);
     } else if (rpc->kind == RPC_DELIVERY && c->handler->endpoint == ENDPOINT_AMQP091) {
         bytes_put(&c->delivery_ids, CONTAINER_OF(rpc, struct delivery, rpc)->id.b, UUID_SIZE);
     }

@@ -7,6 +7,7 @@
 #include "base/now.h"
 #include "certificate.h"
 #include "line.h"
+#include "protocol/websocket/internal.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -167,19 +168,31 @@ rig_set_queue(struct rig *r, const struct net_queue *queue)
     pthread_mutex_unlock(&r->lock);
 }
 
+/* The fake core answers only single requests, and whether the protocol combines two depends on
+ * their timing. It never combines those for a topic. */
+static size_t
+parse_singly(struct stream *s, uint8_t *data, size_t size)
+{
+    ((struct websocket *)s->state)->is_topic = true;
+    return websocket_protocol()->parse(s, data, size);
+}
+
 static void
 open_net(struct rig *r, const struct rig_options *options)
 {
     static const char *const addresses[] = {"127.0.0.1:0"};
+    static struct protocol singly;
     char cert[96];
     char key_file[96];
+    singly = *websocket_protocol();
+    singly.parse = parse_singly;
     snprintf(cert, sizeof(cert), "%s/cert.pem", r->dir);
     snprintf(key_file, sizeof(key_file), "%s/key.pem", r->dir);
     const struct websocket_options websocket = {
         "demo", "", OR_DEFAULT(options->allowed_origins, ""), NULL, {"self-hosted", "local", false},
         {0}};
     struct net_listener protocols[] = {
-        {"websocket", websocket_protocol(), &websocket, false, false, false, addresses, 1},
+        {"websocket", &singly, &websocket, false, false, false, addresses, 1},
         {"line", line_protocol(), NULL, true, false, false, addresses, 1},
     };
     if (options->listener != NULL)

@@ -2,6 +2,7 @@
 #include "protocol/websocket/websocket.h"
 
 #include "base/mem.h"
+#include "protocol/websocket/combine.h"
 #include "protocol/websocket/internal.h"
 #include "suites.h"
 #include "tests/unit/protocol/sockets.h"
@@ -277,6 +278,145 @@ START_TEST(an_iteration_compresses_a_limited_amount)
 }
 END_TEST
 
+#define ID(digit)  "0000000" #digit "-0000-0000-0000-000000000000"
+#define ACK(digit) "{\"id\":\"" ID(digit) "\",\"ack\":1}"
+
+/* The requests of one read, and the number of them in each resulting RPC message. */
+static const struct {
+    const char *role;
+    const char *requests[8];
+    const char *counts;
+} RUNS[] = {
+    {"publisher",
+     {"a", "{\"body\":\"b\",\"context\":\"x\"}", "c", "{\"body\":\"d\",\"context\":8}"},
+     "4"},
+    {"publisher", {"a", "b", "{\"body\":\"c\",\"type\":9,\"context\":1}", "d", "e", "f"}, "213"},
+    {"publisher",
+     {"{\"body\":\"a\",\"durability\":1}", "{\"body\":\"b\",\"durability\":2}",
+      "{\"body\":\"c\",\"durability\":2}", "{\"body\":\"d\",\"durability\":0}"},
+     "121"},
+    {"subscriber",
+     {ACK(1), "{\"id\":\"" ID(2) "\",\"ack\":1,\"context\":\"x\"}", ACK(3),
+      "{\"id\":\"" ID(4) "\",\"ack\":0}", ACK(5), ACK(6), "{\"ack\":1}", "{\"capacity\":3}"},
+     "31211"},
+};
+
+static void
+log_in_as(const char *role)
+{
+    struct bytes login = {};
+    bytes_printf(&login,
+                 "{\"username\":\"u\",\"password\":\"p\",\"role\":\"%s\",\"capacity\":1,"
+                 "\"queuetype\":\"distribute\"}",
+                 role);
+    bytes_put_text(&in, UPGRADE);
+    put_client_frame(&in, 0x81, slice_of(login.data, login.size));
+    bytes_fini(&login);
+    ck_assert(send_in_steps(1000));
+    reply(RPC_LOGIN);
+    expect(slice_from_text("}"));
+}
+
+/* Returns a result that depends on the position of the request. Every third request fails. */
+static struct client_batch_entry
+result_at(uint8_t position, const struct uuid *acked)
+{
+    struct client_batch_entry result = {.id = {{position}}, .outcome = position % 2};
+    if (acked != nullptr)
+        result = (struct client_batch_entry){.id = *acked};
+    if (position % 3 == 1)
+        result.code = acked != nullptr ? FAILURE_NO_MESSAGE : FAILURE_QUEUE_FULL;
+    return result;
+}
+
+/* Sends a run in steps and replies to it. Appends the size of each RPC message to counts. */
+static void
+play_run(int run, size_t step, struct bytes *counts, struct bytes *replies)
+{
+    uint8_t position = 0;
+    for (size_t i = 0; i < 8 && RUNS[run].requests[i] != nullptr; i++)
+        put_frame(RUNS[run].requests[i]);
+    ck_assert(send_in_steps(step));
+    for (struct request *r; (r = sockets_next(&sockets)) != nullptr;) {
+        struct client_batch *batch = r->rpc.kind == RPC_BATCH ? r->batch : nullptr;
+        bytes_put_decimal(counts, batch != nullptr ? batch->count : 1);
+        for (uint32_t i = 0; batch != nullptr && i < batch->count; i++)
+            batch->entries[i] = result_at(
+                position++, batch->publishes == nullptr ? &batch->entries[i].id : nullptr);
+        if (batch == nullptr) {
+            struct client_batch_entry e =
+                result_at(position++, r->rpc.kind == RPC_SETTLE ? &r->settle.id : nullptr);
+            r->reply = (struct reply){r->code != 0 ? r->code : e.code, REPLY_ID, .id = e.id,
+                                      .number = e.outcome};
+        }
+        sockets_deliver(&sockets, &r->rpc);
+    }
+    sockets_read(&sockets, replies);
+    ck_assert_uint_eq(sockets.stream.pending_requests, 0);
+    ck_assert_uint_eq(sockets.stream.pending_bytes + sockets.stream.expected_bytes, 0);
+}
+
+START_TEST(combined_requests_get_the_replies_of_single_ones)
+{
+    struct bytes counts = {};
+    struct bytes singly = {};
+    log_in_as(RUNS[_i].role);
+    play_run(_i, 1, &counts, &singly);
+    ck_assert_uint_gt(counts.size, strlen(RUNS[_i].counts));
+    bytes_clear(&counts);
+    bytes_clear(&out);
+    play_run(_i, 1000, &counts, &out);
+    ck_assert(slice_equal_text(slice_of(counts.data, counts.size), RUNS[_i].counts));
+    ck_assert(slice_equal(slice_of(out.data, out.size), slice_of(singly.data, singly.size)));
+    bytes_fini(&counts);
+    bytes_fini(&singly);
+}
+END_TEST
+
+START_TEST(combined_requests_are_small_and_count_singly_towards_the_limits)
+{
+    bool is_topic = _i == 1;
+    uint32_t count = 0;
+    log_in(1000);
+    ((struct websocket *)sockets.stream.state)->is_topic = is_topic;
+    for (int i = 0; i < LIMIT_PENDING_REQUESTS + 1; i++)
+        put_frame("a");
+    ck_assert(send_in_steps(in.size));
+    for (struct request *r; (r = sockets_next(&sockets)) != nullptr;) {
+        ck_assert_int_eq(r->rpc.kind, is_topic ? RPC_PUBLISH : RPC_BATCH);
+        ck_assert_uint_le(r->charged_bytes, COMBINED_MAX_BYTES);
+        count += is_topic ? 1 : r->batch->count;
+        sockets_deliver(&sockets, &r->rpc);
+    }
+    ck_assert_uint_eq(count, LIMIT_PENDING_REQUESTS);
+}
+END_TEST
+
+START_TEST(a_close_waits_for_the_replies_to_combined_requests)
+{
+    log_in(1000);
+    put_frame("a");
+    put_frame("b");
+    put_client_frame(&in, 0x88, slice_of("\x03\xe8", 2));
+    ck_assert(send_in_steps(1000));
+    reply(RPC_BATCH);
+    expect(slice_of("Success.\"}\x88\x02\x03\xe8", 14));
+}
+END_TEST
+
+START_TEST(requests_stay_single_if_their_batch_cannot_be_allocated)
+{
+    log_in_as("subscriber");
+    put_frame(ACK(1));
+    put_frame(ACK(2));
+    (void)mem_fail_at(3 + (uint64_t)_i);
+    ck_assert(send_in_steps(1000));
+    (void)mem_fail_at(0);
+    reply(RPC_SETTLE);
+    reply(RPC_SETTLE);
+}
+END_TEST
+
 Suite *
 suite_protocol(void)
 {
@@ -294,6 +434,11 @@ suite_protocol(void)
     tcase_add_test(t, a_request_that_stalls_the_connection_leaves_no_buffer);
     tcase_add_test(t, parsing_returns_after_a_message_that_inflates);
     tcase_add_loop_test(t, an_iteration_compresses_a_limited_amount, 0, 2);
+    tcase_add_loop_test(t, combined_requests_get_the_replies_of_single_ones, 0,
+                        sizeof RUNS / sizeof *RUNS);
+    tcase_add_loop_test(t, combined_requests_are_small_and_count_singly_towards_the_limits, 0, 2);
+    tcase_add_test(t, a_close_waits_for_the_replies_to_combined_requests);
+    tcase_add_loop_test(t, requests_stay_single_if_their_batch_cannot_be_allocated, 0, 2);
     suite_add_tcase(s, t);
     return s;
 }
