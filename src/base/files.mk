@@ -25,6 +25,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/mem.c src/base/mem.h \
 	src/base/minmax.h \
 	src/base/now.c src/base/now.h \
+	src/base/prefetch.h \
 	src/base/recent_min.h \
 	src/base/reserved_name.h \
 	src/base/standby_lag.h \

@@ -15,6 +15,7 @@
 
 #include "base/mem.h"
 #include "base/minmax.h"
+#include "base/prefetch.h"
 #include "queue/backlog/backlog_internal.h"
 #include "queue/jobs/job_index.h"
 #include "queue/jobs/schedule.h"
@@ -117,6 +118,41 @@ index_set_history_bytes(struct message *m, uint32_t bytes)
     add_counts(m->queue, m, 1);
 }
 
+/* Messages are usually delivered and acked in order, long after their memory has left the cache.
+ * When one leaves its state, the next two functions therefore prefetch what its successor refers
+ * to, and the message after the successor. The successor itself was prefetched one step earlier. */
+
+static void
+prefetch_next_delivery(const struct queue *q)
+{
+    const struct tree_node *n = q->waiting.first;
+    if (n == NULL)
+        return;
+    const struct message *next = CONTAINER_OF(n, struct message, in_waiting);
+    map_prefetch(&q->by_id, next->in_by_id.hash);
+    prefetch_at(next->body, 0, 1);
+    /* This is the second node of a balanced tree. tree_next() would wait for its memory. */
+    prefetch_at(n->right != NULL ? n->right : n->parent,
+                -(ptrdiff_t)offsetof(struct message, in_waiting), sizeof *next);
+}
+
+static void
+prefetch_next_ack(const struct queue *q, const struct message *m)
+{
+    if (m->in_unacked.next == &m->consumer->unacked.head)
+        return;
+    const struct message *next = CONTAINER_OF(m->in_unacked.next, struct message, in_unacked);
+    map_prefetch(&q->by_id, next->in_by_id.hash);
+    /* free() reads the headers of the body and of the allocation after it. */
+    prefetch_at(next->body, 0, 1);
+    prefetch_at(next->body,
+                (ptrdiff_t)(sizeof *next->body + message_fields_blob_bytes(&next->fields)), 1);
+    prefetch_at(next->in_ids.parent, 0, 1);
+    prefetch_at(next->in_ids.right, 0, 1);
+    prefetch_at(next->in_unacked.next, -(ptrdiff_t)offsetof(struct message, in_unacked),
+                sizeof *next);
+}
+
 static void
 unlink_from_state(struct queue *q, struct message *m)
 {
@@ -125,9 +161,11 @@ unlink_from_state(struct queue *q, struct message *m)
         break;
     case MESSAGE_WAITING:
         waiting_remove(q, m);
+        prefetch_next_delivery(q);
         count_waiting(q, m, UINT64_MAX);
         break;
     case MESSAGE_UNACKED:
+        prefetch_next_ack(q, m);
         list_remove(&m->in_unacked);
         m->consumer->unacked_count--;
         count_in_flight(q, m, UINT64_MAX);

@@ -7,6 +7,7 @@
 #include "queue/index.h"
 
 #include "base/mem.h"
+#include "base/prefetch.h"
 #include "queue/message/message_history.h"
 #include "queue/topic/shared.h"
 
@@ -63,6 +64,7 @@ message_new(struct state *s)
         refill(&s->pool);
     struct message *m = CONTAINER_OF(s->pool.free, struct message, in_by_id);
     s->pool.free = s->pool.free->next;
+    prefetch_at(s->pool.free, -(ptrdiff_t)offsetof(struct message, in_by_id), sizeof *m);
     memset(m, 0, sizeof *m);
     return m;
 }
