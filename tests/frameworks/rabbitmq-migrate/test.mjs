@@ -132,6 +132,13 @@ test("migrate moves messages from RabbitMQ and back", async (t) => {
     await resultOf(run);
   }
 
+  await t.test("the way back respects the limit of a quorum queue", async () => {
+    await here.assertQueue("short");
+    await rabbit.assertQueue("short", { ...QUORUM, maxLength: 2 });
+    await fill(here, "short", numbers(5));
+    await checkLimit(start("to", "short"), "short");
+  });
+
   await t.test("the way back respects an operator policy without statistics", async (t) => {
     const disableStatistics = (value) =>
       shell(`rabbitmqctl eval "application:set_env(rabbitmq_management, disable_management_stats, ${value})."`);
