@@ -345,6 +345,9 @@ broker_deadline(const struct broker *b)
     if (!list_is_empty(&b->dirty))
         return b->clock.mono_ms;
     uint64_t at = min_u64(scheduler_deadline(b), trash_bounds_deadline_ms(b));
+    /* An admin command starts its reads after the iteration has issued the others. */
+    if (reads_are_due(b))
+        at = b->clock.mono_ms;
     if (b->is_quiet)
         at = max_u64(at, b->clock.mono_ms + 1);
     if (b->pager.has_work || b->disk.spools.next != 0 || b->disk.archives.next != 0)

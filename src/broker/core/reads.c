@@ -96,23 +96,38 @@ read_release(struct broker *b, struct read *read)
     grant(&b->reads, read->class);
 }
 
+/* Returns the first granted read whose bytes are committed, or NULL. */
+static struct read *
+first_due(const struct broker *b)
+{
+    LIST_FOREACH (node, &b->reads.granted) {
+        struct read *read = CONTAINER_OF(node, struct read, in_reads);
+        if (read->batch < b->batches.first)
+            return read;
+    }
+    return NULL;
+}
+
+bool
+reads_are_due(const struct broker *b)
+{
+    return first_due(b) != NULL;
+}
+
 bool
 broker_take_segment_read(struct broker *b, struct segment_read *ret_read)
 {
     struct reads *reads = &b->reads;
-    LIST_FOREACH (node, &reads->granted) {
-        struct read *read = CONTAINER_OF(node, struct read, in_reads);
-        if (read->batch >= b->batches.first)
-            continue;
-        list_remove(node);
-        read->state = READ_ISSUED;
-        assert(reads->issued_count < SEGMENT_READS);
-        reads->issued[reads->issued_count++] =
-            (struct issued_read){read->request.id, read, read->class, read->request.size_bytes};
-        *ret_read = read->request;
-        return true;
-    }
-    return false;
+    struct read *read = first_due(b);
+    if (read == NULL)
+        return false;
+    list_remove(&read->in_reads);
+    read->state = READ_ISSUED;
+    assert(reads->issued_count < SEGMENT_READS);
+    reads->issued[reads->issued_count++] =
+        (struct issued_read){read->request.id, read, read->class, read->request.size_bytes};
+    *ret_read = read->request;
+    return true;
 }
 
 void

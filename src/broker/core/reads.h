@@ -70,6 +70,9 @@ uint32_t reads_free_slots(const struct broker *b, enum read_class class);
  * batch and timer. If the class has no free slot, the read waits for one. */
 void read_start(struct broker *b, struct read *read);
 
+/* Returns true if broker_take_segment_read() has a read to return. */
+bool reads_are_due(const struct broker *b);
+
 /* Cancels the read or frees its data, and makes it idle. Does nothing if it is idle. */
 void read_release(struct broker *b, struct read *read);
 
