@@ -1,6 +1,8 @@
 /* Builds, formats and parses UUIDs (RFC 9562 sections 4 and 5.7). */
 #include "base/uuid.h"
 
+#include "base/bytes.h"
+
 #include <assert.h>
 #include <string.h>
 
@@ -100,7 +102,14 @@ uuid_parse(struct slice text, struct uuid *ret_id)
 int
 uuid_compare(const struct uuid *a, const struct uuid *b)
 {
-    return memcmp(a->b, b->b, UUID_SIZE);
+    /* A call of memcmp() would take longer than the comparison, which trees of messages repeat often. */
+    for (size_t at = 0; at < UUID_SIZE; at += sizeof(uint64_t)) {
+        const uint64_t x = __builtin_bswap64(get_u64(a->b + at)),
+                       y = __builtin_bswap64(get_u64(b->b + at));
+        if (x != y)
+            return x < y ? -1 : 1;
+    }
+    return 0;
 }
 
 bool

@@ -25,6 +25,15 @@ check_description(const struct description *d)
 }
 
 static void
+check_literal(const struct description *d, struct slice stored)
+{
+    require(d->body.size == 0 || slice_contains(stored, description_literal_part(d->body)));
+    for (size_t i = 0; i < d->attribute_count; i++)
+        require(d->attributes[i].value.size == 0 ||
+                slice_contains(stored, description_literal_part(d->attributes[i].value)));
+}
+
+static void
 check_publisher_id(const struct blob *blob, const struct message_fields *f)
 {
     uint8_t buffer[PUBLISHER_ID_BYTES];
@@ -65,6 +74,8 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct blob *blob = blob_copy(slice_of(stored.data, stored.size));
     description_init(&d, &(struct uuid){{0}}, blob, &fields);
     check_description(&d);
+    if (description_is_literal(slice_of(blob->data, fields.body_size), attributes, &fields))
+        check_literal(&d, blob_slice(blob));
     description_fini(&d);
     check_publisher_id(blob, &fields);
     blob_put(blob);

@@ -21,6 +21,7 @@ struct visit {
     struct broker *b;
     scan_visit_cb *visit_cb;
     void *ctx;
+    scan_skip_cb *skip_cb;
     /* Pointers to the scan window entries that must be paged in. */
     struct bytes wanted;
     enum memory_need need;
@@ -60,9 +61,11 @@ visit_entry(struct visit *visit, const struct tree_node *node)
 {
     const struct window_entry *entry = CONTAINER_OF(node, struct window_entry, in_window);
     struct state *s = visit->b->state;
-    struct queue *q = state_queue(s, entry->queue);
-    if (is_stale(s, node))
+    if (is_stale(s, node) ||
+        (visit->skip_cb != NULL && entry->is_literal &&
+         visit->skip_cb(visit->ctx, &entry->id, slice_of(entry->encoded, entry->size_bytes))))
         return SCAN_CONTINUE;
+    struct queue *q = state_queue(s, entry->queue);
     struct stored_message stored = decode(entry);
     uint64_t bytes =
         message_max_cost_bytes(message_fields_blob_bytes(&stored.message.fields), true);
@@ -342,6 +345,7 @@ scan_range(struct broker *b,
     struct visit visit = {b,
                           visit_cb,
                           ctx,
+                          .skip_cb = range->skip_cb,
                           .need = range->need,
                           .checks_first = range->may_page_in,
                           .source = range->source};
@@ -381,6 +385,14 @@ scan_range(struct broker *b,
         ret_progress->seen = view.horizon;
     page_in_wanted(&visit);
     return ST_OK;
+}
+
+void
+scan_read_ahead(struct broker *b, const struct scan_range *range)
+{
+    struct scan_selection s;
+    if (range->queue->segments.count > 0 && select_range(range, &s))
+        scan_window_prepare(b, &s);
 }
 
 struct uuid

@@ -50,6 +50,10 @@ enum scan_action {
 /* Visits one message, and must not change the state. */
 typedef enum scan_action scan_visit_cb(void *ctx, struct message *m);
 
+/* Returns true if the scan is to continue past a paged-out message without decoding it. The message
+ * is literal (description_is_literal()), and `stored` is its encoding with verified checksums. */
+typedef bool scan_skip_cb(void *ctx, const struct uuid *id, struct slice stored);
+
 struct scan_range {
     enum scan_class class;
     const struct queue *queue;
@@ -74,6 +78,7 @@ struct scan_range {
      * between two copies with the same id, the next scan visits both. */
     bool may_page_in;
     enum memory_need need;
+    scan_skip_cb *skip_cb; /* May be NULL. It gets the context of the visits. */
 };
 
 struct scan_progress {
@@ -110,6 +115,10 @@ enum status scan_range(struct broker *b,
                        scan_visit_cb *visit_cb,
                        void *ctx,
                        struct scan_progress *ret_progress) MUST_USE;
+
+/* Starts to read what scan_range() will need for this range, unless other scans are waiting for the
+ * disk. A caller that scans many queues uses it to work on one while the next ones are read. */
+void scan_read_ahead(struct broker *b, const struct scan_range *range);
 
 struct scan_ids {
     enum scan_class class;

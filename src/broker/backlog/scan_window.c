@@ -14,6 +14,7 @@
 #include "broker/backlog/backlog_reader.h"
 #include "broker/core/internal.h"
 #include "broker/tenant/admin_ops.h"
+#include "protocol/content/description.h"
 #include "queue/trash/trash.h"
 
 #include <stdlib.h>
@@ -51,7 +52,7 @@ static const unsigned SLOTS[SCAN_CLASSES] = {
 /* The combined read rate of all scan windows in each enum scan_class, in bytes per
  * microsecond. */
 static const unsigned BYTES_PER_US[SCAN_CLASSES] = {
-    [SCAN_FOR_HANDLES] = 32, [SCAN_FOR_REQUEST] = 128, [SCAN_FOR_TASK] = 128};
+    [SCAN_FOR_HANDLES] = 32, [SCAN_FOR_REQUEST] = 256, [SCAN_FOR_TASK] = 128};
 
 /* A byte range of a segment, and bounds on the ids of the messages in it. */
 struct zone {
@@ -386,7 +387,10 @@ shorten(struct scan_window *w)
 
 /* Adds a copy of a selected message to the scan window, unless min_ready_ms omits it. */
 static void
-add_entry(struct scan_window *w, uint64_t segment, const struct stored_message *stored)
+add_entry(struct scan_window *w,
+          uint64_t segment,
+          const struct stored_message *stored,
+          bool is_literal)
 {
     if (stored->message.ready_ms < w->min_ready_ms)
         return;
@@ -395,7 +399,8 @@ add_entry(struct scan_window *w, uint64_t segment, const struct stored_message *
                                    .queue = stored->queue,
                                    .number = stored->number,
                                    .segment = segment,
-                                   .size_bytes = (uint32_t)stored->encoded.size};
+                                   .size_bytes = (uint32_t)stored->encoded.size,
+                                   .is_literal = is_literal};
     memcpy(entry->encoded, stored->encoded.data, stored->encoded.size);
     tree_insert(&w->entries, &entry->in_window);
     w->entry_bytes += entry->size_bytes;
@@ -544,7 +549,9 @@ handle_message(struct broker *b,
     w->read_bytes += stored->encoded.size;
     map_message(b, &w->selection, g, stored);
     if (backlog_has_message(g, stored->number) && selects_ids(&w->selection, &id, &id))
-        add_entry(w, g->id, stored);
+        add_entry(
+            w, g->id, stored,
+            description_is_literal(stored->body, stored->attributes, &stored->message.fields));
     if (w->selection.segment != 0)
         return stored->number >= w->selection.number;
     return is_sorted(&w->selection, g) && uuid_compare(&id, &w->selection.high) >= 0;
@@ -828,6 +835,20 @@ scan_window_request(struct broker *b,
     return ST_OK;
 }
 
+void
+scan_window_prepare(struct broker *b, const struct scan_selection *s)
+{
+    struct window_view view;
+    unsigned occupied = 0;
+    for (unsigned slot = 0; slot < SLOTS[s->class]; slot++) {
+        const struct scan_window *w = b->scans.windows[s->class][slot];
+        occupied += w != NULL && !w->is_used;
+    }
+    /* The tenant keeps one of the slots that may_take_slot() grants it. */
+    if (occupied + 1 < SLOTS[s->class] / 2 && find_window(b, s, (struct scan_narrowing){}) == NULL)
+        (void)!scan_window_request(b, s, (struct scan_narrowing){}, &view);
+}
+
 /* --- Page-out --- */
 
 static const struct uuid *
@@ -875,7 +896,7 @@ add_page(struct scan_window *w, const struct queue *q, const struct record_page_
         const struct uuid id = scan_id_of(&w->selection, m);
         offset += (uint32_t)encoded.size;
         if (selects_ids(&w->selection, &id, &id))
-            add_entry(w, page->segment, &stored);
+            add_entry(w, page->segment, &stored, false);
     }
     bytes_fini(&encoded);
 }

@@ -83,6 +83,7 @@ struct window_entry {
     uint32_t number; /* The message's number in its segment. */
     uint64_t segment;
     uint32_t size_bytes;
+    bool is_literal; /* True only if description_is_literal() is. */
     uint8_t encoded[];
 };
 
@@ -113,6 +114,9 @@ enum status scan_window_request(struct broker *b,
                                 const struct scan_selection *s,
                                 struct scan_narrowing narrowing,
                                 struct window_view *ret_view) MUST_USE;
+
+/* Starts to fill a scan window for a later request, if that leaves slots for all other requesters. */
+void scan_window_prepare(struct broker *b, const struct scan_selection *s);
 
 /* Returns the first entry with an id of at least *id, or the last entry with an id of
  * at most *id if is_backward is true. Returns NULL if there is none. */

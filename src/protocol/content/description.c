@@ -11,7 +11,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#define UNESCAPE_BYTES 64 /* The extra space that unescaping may reserve. */
+#define UNESCAPE_BYTES 64   /* The extra space that unescaping may reserve. */
+#define BASE64_OBJECT  "ey" /* The start of a JSON object in base64. */
 
 /* The attributes that can name a message. The first one that a message has is used.
  * holdfastctl(8) repeats this list under "Finding messages". */
@@ -111,7 +112,7 @@ add_celery_envelope(struct description *d)
     struct slice json = d->body;
     struct json_walk walk;
     struct json_item item;
-    if (slice_begins_with(json, "ey") && base64_decode(json, &d->envelope) == ST_OK)
+    if (slice_begins_with(json, BASE64_OBJECT) && base64_decode(json, &d->envelope) == ST_OK)
         json = slice_of(d->envelope.data, d->envelope.size);
     if (!slice_begins_with(json, "{") || !slice_contains(json, slice_from_text("\"properties\"")) ||
         !utf8_is_valid(json))
@@ -226,6 +227,61 @@ description_fini(struct description *d)
     bytes_fini(&d->all);
     bytes_fini(&d->envelope);
     bytes_fini(&d->unescaped);
+}
+
+/* Returns true if each backslash can only stand for a character that JSON must escape. That includes
+ * the second of a pair, because a Celery envelope in a BODY_TEXT is unescaped twice. */
+static bool
+has_only_needed_escapes(struct slice json)
+{
+    static const bool is_needed[UINT8_MAX + 1] = {['"'] = true, ['\\'] = true, ['b'] = true,
+                                                  ['f'] = true, ['n'] = true,  ['r'] = true,
+                                                  ['t'] = true};
+    const uint8_t *at = json.size > 0 ? memchr(json.data, '\\', json.size) : NULL;
+    for (; at != NULL && at + 1 < slice_end(json); at++)
+        if (at[0] == '\\' && !is_needed[at[1]])
+            return false;
+    return true;
+}
+
+static bool
+has_only_strings(struct slice table)
+{
+    struct amqp091_field f;
+    while (amqp091_table_next(&table, &f))
+        if (f.type != AMQP091_STRING && f.type != AMQP091_BYTES && f.type != AMQP091_VOID)
+            return false;
+    return true;
+}
+
+bool
+description_is_literal(struct slice body,
+                       struct slice attributes,
+                       const struct message_fields *fields)
+{
+    if (fields->form == FORM_SNS || (fields->type != BODY_TEXT && !body_is_raw(fields->type)) ||
+        slice_begins_with(body, BASE64_OBJECT))
+        return false;
+    if ((fields->type == BODY_TEXT || slice_begins_with(body, "{")) &&
+        !has_only_needed_escapes(body))
+        return false;
+    if (fields->attributes_kind == ATTRIBUTES_AMQP091)
+        return has_only_strings(amqp091_block_headers(attributes));
+    return fields->attributes_kind != ATTRIBUTES_JSON ||
+           !slice_contains(attributes, slice_from_text("\\"));
+}
+
+struct slice
+description_literal_part(struct slice text)
+{
+    struct slice longest = slice_of(text.data, 0);
+    for (size_t start = 0, i = 0; i < text.size; i++) {
+        if (text.data[i] < ' ' || text.data[i] == '"' || text.data[i] == '\\')
+            start = i + 1;
+        else if (i + 1 - start > longest.size)
+            longest = slice_of(text.data + start, i + 1 - start);
+    }
+    return longest;
 }
 
 bool

@@ -49,6 +49,16 @@ void description_fini(struct description *d);
  * in `buffer` and returns it. Otherwise returns an empty slice. */
 struct slice description_task_id(struct slice body, uint8_t buffer[PUBLISHER_ID_BYTES]);
 
+/* Returns true if a message with these stored parts is literal: if description_contains() finds a
+ * text in it, then its stored bytes contain description_literal_part() of that text. That is so
+ * unless the description decodes base64, formats a number or resolves an unusual JSON escape. A
+ * literal message also stores its publisher's id without an encoding. */
+bool description_is_literal(struct slice body,
+                            struct slice attributes,
+                            const struct message_fields *fields);
+/* Returns the longest part of a text that JSON does not need to escape. It may be empty. */
+struct slice description_literal_part(struct slice text);
+
 /* Returns true if an attribute before the one at this index has the same name. */
 bool description_is_hidden(const struct description *d, size_t index);
 /* Returns true if the body or the value of an attribute contains the text, which is not empty. */

@@ -113,6 +113,33 @@ test("a large queue on disk is searched after the others, and each of its messag
   );
 });
 
+test("a search finds a text on disk that is stored in another form", async () => {
+  const queue = "forms";
+  const celery = JSON.stringify({ body: "W10=", headers: { task: "shop.refund" }, properties: {} });
+  const sent = [
+    ["x-needle-1", "plain", { headers: { note: "x-needle-1" } }],
+    ["7654321", "number", { headers: { order: 7654321 } }],
+    ['"span":"deep"', "table", { headers: { trace: { span: "deep" } } }],
+    ["shop.refund", Buffer.from(celery).toString("base64"), {}],
+    ["01026869", "binary id", { messageId: "\x01\x02hi" }],
+  ];
+  await channel.assertQueue(queue);
+  for (let n = 0; n < 300; n++) channel.sendToQueue(queue, Buffer.from("filler"), PERSISTENT);
+  for (const [, body, more] of sent) await publish(channel, "", queue, body, { ...PERSISTENT, ...more });
+  await add(queue, 'say "so"\nnow');
+  await until(() => ctl("queue", "show", queue).paged_messages > sent.length);
+  const { id } = (await find(api, { text: "plain", queue })).messages[0];
+  const byId = [id, id.toUpperCase(), id.slice(-17)].map((text) => [text, "plain"]);
+  for (const [text, body] of [...sent, ...byId, ['y "so"', 'say "so"\nnow']]) {
+    const { pages, messages } = await find(api, { text, queue });
+    assert.deepEqual(
+      [messages.map((message) => message.body), pages.reduce((sum, page) => sum + page.scanned, 0)],
+      [[body], 306],
+      text,
+    );
+  }
+});
+
 test("of simultaneous changes that expect the same value, exactly one succeeds", async () => {
   await api.ok("queue/create", { name: "contested", settings: { "max-deliveries": 7, "lease-secs": "1h" } });
   await api.ok("key/create", { name: "team", allow: "team:publish" });

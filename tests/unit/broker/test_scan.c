@@ -403,12 +403,40 @@ START_TEST(concurrent_searches_share_one_read_rate_and_all_finish)
     world_tick(&w, 1);
     ck_assert_uint_le(w.read_bytes - first_bytes, 1u << 20);
     advance(20);
-    ck_assert_uint_le(w.read_bytes - first_bytes, 20 * 128000 + (1u << 20));
+    ck_assert_uint_le(w.read_bytes - first_bytes, 20 * 256000 + (1u << 20));
     for (unsigned i = 0; i < CLIENTS; i++) {
         struct request *r = CONTAINER_OF(await_rpc(), struct request, rpc);
         ck_assert_uint_eq(r->reply.code, 0);
         rpc_free(&r->rpc);
     }
+}
+END_TEST
+
+/* An admin command runs after the reads of its iteration have been issued. */
+START_TEST(the_read_of_a_new_scan_needs_the_next_iteration_at_once)
+{
+    struct message *m;
+    publish_many(3, 10);
+    segments_page_out(&w, world_queue(&w), 10, NULL);
+    advance(10);
+    ck_assert_int_eq(scan_find(w.b, world_queue(&w), &ids[1], FIND_LIVE, &m), ST_AGAIN);
+    ck_assert_uint_le(broker_deadline(w.b), w.now_ms);
+    advance(10);
+    ck_assert_uint_gt(broker_deadline(w.b), w.now_ms);
+}
+END_TEST
+
+START_TEST(reading_ahead_leaves_slots_for_other_scans)
+{
+    publish_many(WINDOW_SLOTS, 10);
+    segments_page_out(&w, world_queue(&w), WINDOW_SLOTS, NULL);
+    advance(10);
+    for (unsigned i = 0; i < WINDOW_SLOTS; i++)
+        scan_read_ahead(w.b, &(struct scan_range){.queue = world_queue(&w), .last = &ids[i]});
+    ck_assert_uint_eq(w.b->scans.window_count, WINDOW_SLOTS / 2 - 1);
+    advance(10);
+    ck_assert_uint_gt(w.read_bytes, 0);
+    ck_assert_uint_eq(admin_code(ADMIN_GETMSG, &ids[1]), 0);
 }
 END_TEST
 
@@ -995,6 +1023,8 @@ suite_scan(void)
     tcase_add_test(tc, a_search_for_handles_serves_only_its_own_queue);
     tcase_add_test(tc, forged_handles_are_bounded_and_do_not_delay_an_admin);
     tcase_add_test(tc, concurrent_searches_share_one_read_rate_and_all_finish);
+    tcase_add_test(tc, the_read_of_a_new_scan_needs_the_next_iteration_at_once);
+    tcase_add_test(tc, reading_ahead_leaves_slots_for_other_scans);
     tcase_add_test(tc, stale_handles_walk_a_large_manifest_at_a_limited_rate);
     tcase_add_test(tc, searches_of_all_queues_walk_a_large_manifest_at_a_limited_rate);
     tcase_add_test(tc, only_one_search_for_handles_holds_more_than_a_window);

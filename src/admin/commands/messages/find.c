@@ -33,6 +33,7 @@
 /* A queue with more messages waits for STAGE_LISTED, so that it does not delay the others. */
 #define LARGE_MESSAGES 20000
 #define LISTED_MAX     32
+#define AHEAD_QUEUES   8 /* The queues that read_ahead() considers. */
 
 enum stage {
     STAGE_OLD,    /* The ids from before the search, in all queues that are not large. */
@@ -58,6 +59,7 @@ struct position {
 struct finder {
     struct position at;
     struct message_match match;
+    struct match_probe probe;
     struct uuid id; /* The text as a message id, or zero. */
     uint64_t reply_ms;
     /* The counts of this request. */
@@ -181,6 +183,18 @@ put_bin(struct finder *f, const struct queue *bin, const struct uuid *id)
                  command_time(ends_ms).text, bin->name, command_id(id).text);
 }
 
+static bool
+skip_cb(void *ctx, const struct uuid *id, struct slice stored)
+{
+    struct finder *f = ctx;
+    if (uuid_compare(id, &f->id) == 0 ||
+        !match_probe_excludes(command_broker(f->command), &f->probe, id, stored))
+        return false;
+    f->at.after = *id;
+    f->scanned++;
+    return true;
+}
+
 static enum scan_action
 visit_cb(void *ctx, struct message *m)
 {
@@ -231,7 +245,8 @@ search_range(struct finder *f, const struct queue *q)
             .queue = q,
             .is_dead = f->at.is_dead,
             .after = &after,
-            .last = f->at.stage < STAGE_NEW && f->only == NULL ? &last_old : NULL};
+            .last = f->at.stage < STAGE_NEW && f->only == NULL ? &last_old : NULL,
+            .skip_cb = skip_cb};
         const uint64_t found = f->found;
         work_charge(b, WORK_DECISION_STEPS);
         enum status status = scan_range(b, &range, visit_cb, f, &progress);
@@ -280,6 +295,20 @@ count_omitted(struct finder *f, const struct queue *q)
         f->unreadable_bins += q->counts.messages > 0;
 }
 
+/* Starts the reads of the queues after the current one. Otherwise the search would wait for the disk
+ * once for each queue. */
+static void
+read_ahead(struct finder *f, struct name_walk *walk)
+{
+    const struct uuid last_old = last_old_id(&f->at);
+    for (unsigned i = 0; i < AHEAD_QUEUES && name_walk_next(walk); i++) {
+        const struct queue *q = walk->at.queue;
+        if (q->counts.messages <= LARGE_MESSAGES && may_read(f, q))
+            scan_read_ahead(command_broker(f->command),
+                            &(struct scan_range){.queue = q, .last = &last_old});
+    }
+}
+
 static bool
 search_names(struct finder *f)
 {
@@ -307,10 +336,13 @@ search_names(struct finder *f)
                                  at->listed_count < LISTED_MAX && may_read(f, q);
         if (at->stage == STAGE_OLD)
             count_omitted(f, q);
-        if (is_deferred)
+        if (is_deferred) {
             at->listed[at->listed_count++] = q->number;
-        else if (!search_queue(f, q))
+        } else if (!search_queue(f, q)) {
+            if (f->awaits_disk && at->stage == STAGE_OLD)
+                read_ahead(f, &walk);
             return false;
+        }
     }
     at->name[0] = '\0';
     return true;
@@ -399,6 +431,7 @@ begin(struct command *command, const struct queue *only)
     f->reply_ms = node_now_ms() + REQUEST_MS;
     f->match.text_size = (uint16_t)text.size; /* commands.def limits it. */
     memcpy(f->match.text, text.data, text.size);
+    match_probe_init(&f->probe, &f->match);
     if (!command_read_id(command->args[0], &f->id))
         f->id = (struct uuid){};
     if (o->after == NULL)

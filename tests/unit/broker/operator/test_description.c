@@ -135,6 +135,34 @@ START_TEST(a_name_ends_before_a_separator)
 }
 END_TEST
 
+static const struct {
+    enum body_type type;
+    const char *body, *attributes, *text;
+    bool is_literal;
+} STORED[] = {
+    {BODY_RAW_TEXT, "{\"a\":\"b/c\"}", "", "\"b/c\"", true},
+    {BODY_RAW_BINARY, "a\\u0041", "", "a\\u0041", true},
+    {BODY_TEXT, "{\\\"order\\\":\\n7}", "{\"k\":\"v\"}", "\"order\":\n7", true},
+    {BODY_TEXT, "a\\/b", "", "a/b", false},
+    {BODY_TEXT, "caf\\u00e9", "", "caf\xc3\xa9", false},
+    {BODY_TEXT, "x", "{\"k\":\"\\u0070ay\"}", "pay", false},
+    {BODY_BINARY, "cGF5", "", "pay", false},
+    {BODY_RAW_TEXT, CELERY, "", "shop.pay", false},
+};
+
+START_TEST(a_message_is_literal_if_a_search_of_its_stored_bytes_misses_nothing)
+{
+    const struct slice body = slice_from_text(STORED[_i].body),
+                       attributes = slice_from_text(STORED[_i].attributes);
+    const struct slice part = description_literal_part(slice_from_text(STORED[_i].text));
+    describe(STORED[_i].type, body, attributes.size > 0 ? ATTRIBUTES_JSON : ATTRIBUTES_NONE,
+             attributes);
+    ck_assert(contains(STORED[_i].text) && part.size >= 3);
+    ck_assert(description_is_literal(body, attributes, &fields) == STORED[_i].is_literal);
+    ck_assert(slice_contains(blob_slice(blob), part) == STORED[_i].is_literal);
+}
+END_TEST
+
 /* Returns how many messages like the described one a scan reads in one step. */
 static unsigned
 count_per_step(void)
@@ -203,6 +231,8 @@ suite_description(void)
     tcase_add_loop_test(tc, the_headers_in_a_celery_envelope_are_attributes, 0, 2);
     tcase_add_loop_test(tc, other_json_bodies_have_no_attributes, 0, 3);
     tcase_add_test(tc, a_header_whose_name_is_not_utf8_is_omitted);
+    tcase_add_loop_test(tc, a_message_is_literal_if_a_search_of_its_stored_bytes_misses_nothing, 0,
+                        (int)(sizeof STORED / sizeof STORED[0]));
     tcase_add_loop_test(tc, a_name_ends_before_a_separator, 0, 2);
     tcase_add_loop_test(tc, a_step_reads_few_messages_with_many_nested_values, 0,
                         (int)(sizeof ARRAYS / sizeof ARRAYS[0]));
