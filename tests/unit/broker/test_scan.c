@@ -402,8 +402,8 @@ START_TEST(concurrent_searches_share_one_read_rate_and_all_finish)
     world_tick(&w, 500); /* A long iteration does not increase the next one's share. */
     world_tick(&w, 1);
     ck_assert_uint_le(w.read_bytes - first_bytes, 1u << 20);
-    advance(20);
-    ck_assert_uint_le(w.read_bytes - first_bytes, 20 * 256000 + (1u << 20));
+    advance(8); /* With the two above, ten iterations have had their share. */
+    ck_assert_uint_le(w.read_bytes - first_bytes, 10 * 256000 + (1u << 20));
     for (unsigned i = 0; i < CLIENTS; i++) {
         struct request *r = CONTAINER_OF(await_rpc(), struct request, rpc);
         ck_assert_uint_eq(r->reply.code, 0);
