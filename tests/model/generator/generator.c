@@ -404,6 +404,7 @@ static const struct {
     {receive_messages, ALWAYS, 8, 0},
     {settle_messages, ALWAYS, 24, 0},
     {end_client, ALWAYS, 4, 0},
+    {end_lease, USES_SQS, 8, 0},
     {pass_time, ALWAYS, 14, 0},
     {create_object, ALWAYS, 3, 0},
     {change_queue, ALWAYS, 3, 1},

@@ -190,6 +190,7 @@ void poll_in_loop(void);
 void receive_messages(void);
 void settle_messages(void);
 void end_client(void);
+void end_lease(void);
 void close_consumers(void);
 void begin_purge(void);
 void run_task(void);

@@ -489,6 +489,16 @@ end_client(void)
                       one_of("close drop"));
 }
 
+/* The command must leave the message of any other consumer alone. */
+void
+end_lease(void)
+{
+    const struct copy *c = some_delivery();
+    if (c != NULL)
+        play_new_line("ctl msg promote #%u --force --queue %s", c->content.m->serial,
+                      c->queue->name);
+}
+
 void
 close_consumers(void)
 {

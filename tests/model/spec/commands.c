@@ -128,6 +128,20 @@ mark_dead(const struct line *l, const struct object *q, enum mark mark)
                 mark_copy(l, c, mark);
 }
 
+/* Follows `msg promote ID --force`. It must end the lease, unless the id may be that of a twin. */
+static void
+mark_lease(const struct line *l, const struct object *q)
+{
+    unsigned copies = 0;
+    EACH_COPY (c, q)
+        copies += is_selected(l, c);
+    mark_pending(l, q, TO_RELEASE, true);
+    EACH_COPY (c, q)
+        if (copies == 1 && (c->marks & TO_RELEASE) && c->state == IN_FLIGHT && c->unseen == 0 &&
+            c->is_polled && model.consumers[c->holder].by != BY_AMQP091)
+            c->promises |= TO_RELEASE;
+}
+
 static void
 start_task(struct object *q, enum task_type type, const char *other)
 {
@@ -443,6 +457,8 @@ commands_begin(const struct line *l)
         start_task(q, DO_PROMOTE, NULL);
     } else if (line_is(l, "msg promote") || line_is(l, "job reschedule")) {
         mark_pending(l, q, TO_RESCHEDULE, false);
+        if (line_has(l, "--force") && model.result->status == RESULT_DONE)
+            mark_lease(l, q);
     } else if (line_is(l, "trash restore") && task != NULL) {
         trash_begin_restore(l);
     } else if (line_is(l, "replay start")) {
@@ -529,6 +545,8 @@ commands_end(const struct line *l)
                 c->state == IN_FLIGHT && line_is(l, "dlq") ? ~(unsigned)TO_DELETE : UINT32_MAX;
         REQUIRE(clear_marks(q, NULL, TO_DELETE) == 0, "Honest",
                 "%s still has a message that was reported as deleted", q->name);
+        REQUIRE(clear_marks(q, NULL, TO_RELEASE) == 0, "Honest",
+                "%s still has a lease that the operator has ended", q->name);
         (void)clear_marks(q, NULL, TO_KILL | TO_RESCHEDULE);
     }
 }

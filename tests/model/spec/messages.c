@@ -523,6 +523,22 @@ is_ended_by_operator(const struct copy *c)
            strcmp(line_text(model.line, "--queue"), c->queue->name) == 0;
 }
 
+/* Returns true if the current `msg promote --force` may have ended the lease of the message. */
+static bool
+may_be_released(const struct copy *c)
+{
+    return (c->marks & TO_RELEASE) && model.result->count == 1 &&
+           (c->unseen > 0 || (c->is_polled && model.consumers[c->holder].by != BY_AMQP091));
+}
+
+/* Returns true if nothing else can have ended it. */
+static bool
+is_released(const struct copy *c)
+{
+    return may_be_released(c) && (c->promises & TO_RELEASE) && c->settlements == 0 &&
+           model.now_ms < c->held_until_ms && model.now_ms >= model.disrupted_until_ms;
+}
+
 /* Checks that the consumer or the lease has given up the message, and counts the attempt. */
 static void
 end_delivery(struct copy *c)
@@ -537,14 +553,14 @@ end_delivery(struct copy *c)
                       (q->settings[DISPATCH] == SINGLE_ACTIVE &&
                        model.now_ms < consumer->timeout_ms + ROUNDING_MS);
     REQUIRE(is_settled || is_timeout || has_failed_request(c) || model.now_ms >= c->held_until_ms ||
-                model.now_ms < model.disrupted_until_ms,
+                model.now_ms < model.disrupted_until_ms || may_be_released(c),
             "Excused", "message %u of %s was taken from its consumer", SERIAL(c), q->name);
     if (c->unseen > 0 && model.now_ms >= c->since_ms + q->settings[ACK_TIMEOUT])
         c->overdue_ms = model.now_ms;
     c->was_taken_from[c->holder] = true;
     c->is_taken_by_operator = is_ended_by_operator(c);
     c->losses += !is_settled && !c->is_polled;
-    c->attempts_max -= HAS_SENT(c, SETTLE_SNOOZE) || c->is_taken_by_operator ||
+    c->attempts_max -= HAS_SENT(c, SETTLE_SNOOZE) || c->is_taken_by_operator || is_released(c) ||
                        (HAS_SENT(c, SETTLE_RELEASE) && !c->is_polled && consumer->by != BY_AMQP091);
     /* An earlier message of the key may spare a leased one. */
     if (is_plain_retry(c) && !is_timeout && !(c->is_polled && q->settings[KEY_MODE] == ORDERED) &&
@@ -576,6 +592,18 @@ forget_overtaken_delay(struct copy *c, const struct observation *o)
     c->settlements &= ~(1u << SETTLE_SNOOZE | 1u << SETTLE_FAIL);
 }
 
+/* A released message is ready at once, and its release makes the queue delete nothing. */
+static void
+check_release(const struct copy *c)
+{
+    const struct object *q = c->queue;
+    REQUIRE(c->ready_ms <= model.now_ms, "Live", "message %u of %s is not ready after its release",
+            SERIAL(c), q->name);
+    REQUIRE(q->exchange != NULL ||
+                (model.now_ms < latest_of(c, expiry_of(c)) && !exceeds_length(q, true)),
+            "Honest", "the release of message %u makes %s delete a message", SERIAL(c), q->name);
+}
+
 static void
 see_return(struct copy *c, const struct observation *o)
 {
@@ -593,6 +621,7 @@ see_return(struct copy *c, const struct observation *o)
         (is_ended_by_operator(c) ||
          (line_is(model.line, "consumer end") && o->expires_ms > latest_of(c, expiry_of(c)))))
         set_due_time(c, o->ready_ms);
+    const bool was_released = is_released(c);
     end_delivery(c);
     bool has_failed = is_plain_retry(c) && model.now_ms < c->since_ms + settings[ACK_TIMEOUT];
     c->retries += has_failed && has_default;
@@ -613,6 +642,8 @@ see_return(struct copy *c, const struct observation *o)
     if (HAS_SENT(c, SETTLE_FAIL) && !c->is_polled && c->snooze_ms > 0) /* It has named a delay. */
         min_ms = max_ms = model.now_ms + c->snooze_ms;
     start_waiting(c, o, min_ms, max_ms);
+    if (was_released)
+        check_release(c);
     order_return(c, holder, has_failed);
     order_check_lost(c);
 }

@@ -151,7 +151,8 @@ enum mark {
     TO_MOVE = 8,
     TO_RESCHEDULE = 16,
     TO_PURGE = 32,
-    TO_RETURN = 64
+    TO_RETURN = 64,
+    TO_RELEASE = 128
 };
 
 /* One message in one queue, or the obligation to put it there. */

@@ -17,6 +17,7 @@
 #include "broker/core/work.h"
 #include "broker/delivery/requeue.h"
 #include "broker/delivery/withdrawn_jobs.h"
+#include "broker/publish/admission.h"
 #include "queue/message/bulk.h"
 #include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
@@ -367,13 +368,25 @@ end_withdrawn_lease(struct command *command, const struct queue *q, const struct
     command_reply(command);
 }
 
-/* A lease has no consumer to end. As with "consumer end", its delivery uses no attempt. */
+/* A lease has no consumer to end. As with "consumer end", its delivery uses no attempt.
+ *
+ * Has the errors of broker_promote(), and returns ST_TIMEOUT if m would expire at once. */
 static enum status
 end_lease(struct broker *b, struct message *m)
 {
+    const struct addition added = {.size = {.waiting = 1, .waiting_bytes = message_length_bytes(m)},
+                                   .ignores_delayed = true};
+    const enum failure code =
+        admission_check_limits(b, leader_queue_use(m->queue), ADMIT_OPERATOR, &added);
+    struct message waiting = *m;
+    waiting.state = MESSAGE_WAITING;
+    if (code != FAILURE_NONE)
+        return code == FAILURE_TARGET_EXPIRES ? ST_DENIED : ST_RANGE;
+    if (message_is_expired(&waiting, b->clock.time_ms) && !queue_forwards(m->queue))
+        return ST_TIMEOUT;
     batch_pin(b);
     audit_message(b, m->queue, EVENT_PROMOTE, &m->id);
-    (void)requeue_interrupted(b, m, MSG_HISTORY_CLOSED);
+    (void)requeue_at_position(b, m, RETURN_EXCUSED, MSG_HISTORY_CLOSED);
     batch_unpin(b);
     return ST_OK;
 }
@@ -415,6 +428,12 @@ promote_one(struct command *command, const struct queue *q)
         command_refuse(command, FAILURE_LENGTH_LIMIT,
                        "cannot promote the message: the queue has no space within max-length or "
                        "max-length-bytes");
+        return;
+    }
+    if (st == ST_TIMEOUT) {
+        command_fail(command, EXIT_REFUSED,
+                     "cannot end the lease: the message has reached its time to live or retention, "
+                     "so the queue would delete it, whereas its consumer can still finish it");
         return;
     }
     bool is_promoted = st == ST_OK;
