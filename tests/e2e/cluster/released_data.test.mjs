@@ -185,13 +185,18 @@ async function checkMembers(file, expected) {
   await converged([1, 2, 3]);
   for (const id of [1, 2, 3]) assert.doesNotMatch(readFileSync(pathOf(id, "log"), "utf8"), /node\.empty_data_dir/);
 
-  // Only node 1 has a snapshot. It sends that snapshot and the entries after it to an empty node.
-  await cluster.leadBy(1);
-  cluster.run("stop", "3");
-  rmSync(pathOf(3, "data"), { recursive: true });
-  printed("data", "init", "--config", pathOf(3, "holdfast.conf"));
-  await startAll([3]);
-  await converged([1, 2, 3]);
+  // Only node 1 has a snapshot. It sends that snapshot and the entries after it to an empty node. After an election on a
+  // busy machine, node 2 may have sent its log instead.
+  let term;
+  do {
+    await cluster.leadBy(1);
+    ({ term } = statusOf(1));
+    cluster.run("stop", "3");
+    rmSync(pathOf(3, "data"), { recursive: true });
+    printed("data", "init", "--config", pathOf(3, "holdfast.conf"));
+    await startAll([3]);
+    await converged([1, 2, 3]);
+  } while (statusOf(1).term !== term);
   assert.match(readFileSync(pathOf(3, "log"), "utf8"), /event=snapshot\.restored/);
   await cluster.leadBy(3);
   await checkContents(expected);
@@ -205,7 +210,7 @@ async function checkMembers(file, expected) {
 test("the fixtures of the first released commits exist", () => {
   for (const commit of ["fb7bd1db0", "a4eb0e1b2"])
     assert.ok(names.includes(commit) && names.includes(`${commit}-members`));
-  assert.ok(names.includes("fdb1b3e98"));
+  assert.ok(names.includes("fdb1b3e98") && names.includes("3a0da62fc"));
 });
 
 for (const name of names) {
