@@ -154,5 +154,5 @@ class Kafka(Broker):
             print(f"kafka warm-up: {result['cpu_us'] / result['messages']:.1f} µs per message", file=sys.stderr)
 
     def throughput(self, mode, seconds):
-        """The tools stop at a count, which follows from the highest rate so far."""
-        return self.transfer(self.rate * seconds)
+        """The tools stop at a count. They connect within the measured time, so their burst is three times as long."""
+        return self.transfer(3 * self.rate * seconds)
