@@ -2,10 +2,15 @@
 # the shared settings. Headers are included with their directory: "base/bytes.h", "raft/rlog.h", <raft.h>.
 
 AM_CPPFLAGS = -I$(srcdir)/src -Isrc -I$(srcdir) $(RAFT_CPPFLAGS) -D_GNU_SOURCE -UNDEBUG
-AM_CFLAGS = $(HF_CFLAGS) $(HF_HARDEN) $(HF_SANITIZE) -pthread \
+AM_CFLAGS = $(HF_CFLAGS) $(HF_HARDEN) $(HF_OPTIMIZE) $(HF_SANITIZE) -pthread \
 	$(LIBEVENT_CFLAGS) $(OPENSSL_CFLAGS) $(YAJL_CFLAGS) $(LIBUV_CFLAGS) \
 	$(ZLIB_CFLAGS) $(INIH_CFLAGS) $(EXPAT_CFLAGS) $(ISAL_CFLAGS) $(PCRE2_CFLAGS) $(RABBITMQ_CFLAGS) $(CHECK_CFLAGS)
 AM_LDFLAGS = $(HF_LDFLAGS) $(HF_SANITIZE) -pthread
+
+# With --with-profile, these flags apply to holdfastd and to each object in its profile. A function that differs from
+# the profile fails the build. A function that the training did not call is optimized as if there were no profile.
+PROFILE_CFLAGS = $(if $(wildcard $(basename $@).gcda)$(filter %/holdfastd,$@),-fprofile-use -fprofile-correction \
+	-fprofile-partial-training -Werror=missing-profile -Werror=coverage-mismatch)
 
 # Omit the "u" flag, which ar ignores with a warning when it creates deterministic archives.
 ARFLAGS = cr

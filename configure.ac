@@ -46,6 +46,10 @@ AC_ARG_WITH([raft-source],
 AC_ARG_WITH([chartjs],
   [AS_HELP_STRING([--with-chartjs=FILE], [embed this build of Chart.js in the console (default: that of libjs-chart.js)])],
   [], [with_chartjs=/usr/share/javascript/chart.js/chart.min.js])
+AC_ARG_ENABLE([lto],
+  [AS_HELP_STRING([--enable-lto], [build the programs with link-time optimization and -fno-plt (needs GCC)])])
+AC_ARG_WITH([profile],
+  [AS_HELP_STRING([--with-profile=FILE], [optimize holdfastd with a profile of deploy/packaging/train (needs --enable-lto)])])
 AC_ARG_ENABLE([sanitizers],
   [AS_HELP_STRING([--enable-sanitizers=LIST], [build with -fsanitize=LIST (address,undefined or thread)])])
 AC_ARG_ENABLE([fuzz],
@@ -113,6 +117,19 @@ AS_CASE([" $CFLAGS "], [*" -O0 "*], [], [*" -O"*],
 # Instrumented code is much larger, so even -Og adds half to its compile time.
 AS_IF([test -n "$enable_sanitizers"], [HF_TEST_CFLAGS="$HF_TEST_CFLAGS -O0"])
 
+HF_OPTIMIZE=
+AS_IF([test "x$enable_lto" = xyes], [HF_OPTIMIZE="-flto=auto -fno-plt"])
+# The compiler reads each file of the profile beside its object, and identifies a function by the path of its source.
+AS_IF([test -n "$with_profile" && test "x$with_profile" != xno],
+  [AS_IF([test "x$enable_lto" != xyes || test "$srcdir" != ..],
+     [AC_MSG_ERROR([--with-profile needs --enable-lto, and configure must run as ../configure])])
+   AS_IF([tar -xzf "$with_profile" && test -s src/server/main.gcda], [],
+     [AC_MSG_ERROR([$with_profile is not a profile: create one with deploy/packaging/train])])
+   AS_IF([(cd .. && sha256sum --check --quiet) <profile.sha256], [],
+     [AC_MSG_ERROR([$with_profile is from other sources: create a new profile with deploy/packaging/train])])
+   HF_OPTIMIZE="$HF_OPTIMIZE \$(PROFILE_CFLAGS)"])
+
+AC_SUBST([HF_OPTIMIZE])
 AC_SUBST([HF_TEST_CFLAGS])
 AC_SUBST([HF_CFLAGS])
 AC_SUBST([HF_HARDEN])
