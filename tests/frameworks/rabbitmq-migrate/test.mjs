@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { test } from "node:test";
-import { closeAll, connect, consume, get, openChannel, publish } from "../../e2e/amqp091/support.mjs";
+import { closeAll, connect, get, openChannel, publish } from "../../e2e/amqp091/support.mjs";
 import { EXIT } from "../../e2e/lib/ctl.mjs";
 import { until } from "../../e2e/lib/harness.mjs";
 import { drain, fill, numbers, resultOf, startMigration } from "../../e2e/lib/migration.mjs";
@@ -220,13 +220,10 @@ test("migrate moves messages from RabbitMQ and back", async (t) => {
     await publish(here, "tasks", "mail.send", "b");
     const refused = await resultOf(start("to", "work"), EXIT.denied);
     assert.match(refused.stderr, /'worker'.*write permission on the exchange 'holdfast.migrate.work'/);
-    // A user who is not an administrator sees only who consumes.
-    const { consumerTag } = await consume(worker, "work");
-    await until(async () => (await (await api("GET", "consumers")).text()).includes("worker"), WAIT_MS, 500);
+    // A user who is not an administrator cannot know about a worker that connects later.
     const mover = [await addUser("mover", "management", ".*"), ...BROKER.slice(1), "--queue", "work"];
     const unknown = await resultOf(startMigration(fixture.cluster, ["to", ...mover]), EXIT.denied);
-    assert.match(unknown.stderr, /'worker'.*tag administrator/);
-    await worker.cancel(consumerTag);
+    assert.match(unknown.stderr, /'work'.*tag administrator/);
     assert.deepEqual([await countOf(here, "work"), await countOf(rabbit, "work")], [1, 0]);
 
     await permit("^(amq\\.default|tasks|holdfast\\.migrate\\..*)$");

@@ -1,5 +1,5 @@
-/* Only an administrator may read permissions. Any other user sees only who consumes a queue, and knows
- * only that its own workers may write where it writes. */
+/* Only an administrator may read permissions, so any other user moves only the messages that keep their
+ * exchange. */
 #include "ctl/commands/migrate/rabbit_retries.h"
 
 #include "base/mem.h"
@@ -105,30 +105,6 @@ find_hindered(const struct rabbit_retries *r, const char *queue, const char *cho
     return NULL;
 }
 
-static enum ctl_exit
-require_own_consumers(const struct rabbit_retries *r, const char *queue)
-{
-    struct bytes path = {};
-    struct json_node row = {};
-    bytes_put_text(&path, "/api/queues/%s/");
-    foreign_broker_put_escaped(&path, queue);
-    bytes_put_u8(&path, 0);
-    enum ctl_exit code = rabbit_tree_read(r->o, r->broker, (const char *)path.data, &row);
-    const struct json_node *consumers = json_tree_get(&row, "consumer_details");
-    for (uint32_t i = 0; code == CTL_DONE && i < consumers->count; i++) {
-        const char *user =
-            json_tree_get(json_tree_get(&consumers->children[i], "channel_details"), "user")->text;
-        if (user[0] != '\0' && strcmp(user, r->broker->user) != 0)
-            code = ctl_fail(r->o, CTL_DENIED,
-                            "cannot check that the user '%s' may retry the messages of the queue "
-                            "'%s': log in to RabbitMQ as that user, or with the tag administrator",
-                            user, queue);
-    }
-    json_tree_fini(&row);
-    bytes_fini(&path);
-    return code == CTL_NOT_FOUND ? CTL_UNREACHABLE : code;
-}
-
 /* Returns true if the default exchange would route the message to the queue, and to no other one. */
 static bool
 is_addressed_to(const struct moved_message *m, const char *queue)
@@ -152,7 +128,13 @@ decide(struct rabbit_retries *r, const char *queue, const char *fanout)
                         "RabbitMQ's user '%s' could not retry the messages of the queue '%s': give "
                         "it write permission on the exchange '%s'",
                         user, queue, fanout);
-    return r->is_denied ? require_own_consumers(r, queue) : CTL_DONE;
+    if (r->is_denied)
+        return ctl_fail(
+            r->o, CTL_DENIED,
+            "cannot check that the workers may retry the messages of the queue '%s': log "
+            "in to RabbitMQ as a user with the tag administrator",
+            queue);
+    return CTL_DONE;
 }
 
 enum ctl_exit
