@@ -391,7 +391,9 @@ void
 scan_read_ahead(struct broker *b, const struct scan_range *range)
 {
     struct scan_selection s;
-    if (range->queue->segments.count > 0 && select_range(range, &s))
+    const uint64_t bytes = range->queue->counts.segment_bytes;
+    /* Other scans would wait until an oversized scan window is used, including the caller's own. */
+    if (bytes > 0 && bytes <= WINDOW_BYTES && select_range(range, &s))
         scan_window_prepare(b, &s);
 }
 

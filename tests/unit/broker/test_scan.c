@@ -767,6 +767,27 @@ START_TEST(scan_windows_hold_only_a_few_large_messages)
 }
 END_TEST
 
+/* A scan that has read a large message waits until every larger scan window has been used. */
+START_TEST(reading_ahead_delays_no_scan_of_a_large_message)
+{
+    publish_many(1, 3 * WINDOW_BYTES);
+    segments_page_out(&w, world_queue(&w), 1, NULL);
+    publish_many(2, WINDOW_BYTES + 1);
+    segments_page_out(&w, world_queue(&w), 2, NULL);
+    advance(10);
+    scan_read_ahead(w.b, &(struct scan_range){.queue = world_queue(&w), .last = &ids[0]});
+    advance(100);
+    const struct scan_range rest = {.queue = world_queue(&w), .after = &ids[0]};
+    struct scan_progress progress;
+    unsigned found = 0;
+    for (unsigned ms = 0; scan_range(w.b, &rest, count_cb, &found, &progress) == ST_AGAIN; ms++) {
+        ck_assert_uint_lt(ms, 500);
+        advance(1);
+    }
+    ck_assert_uint_eq(found, 1);
+}
+END_TEST
+
 /* --- Purge, expiry and counters --- */
 
 START_TEST(a_purge_drops_segments_without_reading_them)
@@ -1025,6 +1046,7 @@ suite_scan(void)
     tcase_add_test(tc, concurrent_searches_share_one_read_rate_and_all_finish);
     tcase_add_test(tc, the_read_of_a_new_scan_needs_the_next_iteration_at_once);
     tcase_add_test(tc, reading_ahead_leaves_slots_for_other_scans);
+    tcase_add_test(tc, reading_ahead_delays_no_scan_of_a_large_message);
     tcase_add_test(tc, stale_handles_walk_a_large_manifest_at_a_limited_rate);
     tcase_add_test(tc, searches_of_all_queues_walk_a_large_manifest_at_a_limited_rate);
     tcase_add_test(tc, only_one_search_for_handles_holds_more_than_a_window);
