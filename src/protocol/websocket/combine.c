@@ -10,6 +10,24 @@ request_of(struct mail *mail)
     return CONTAINER_OF(mail, struct request, rpc.mail);
 }
 
+static struct slice
+key_of(const struct publish_fields *p)
+{
+    const struct message_fields *f = &p->fields;
+    return slice_of(slice_end(blob_slice(p->body)) - f->job_size - f->attributes_size - f->key_size,
+                    f->key_size);
+}
+
+/* A ready consumer takes each single publish before the next one is stored, but gets a batch only
+ * after its end. Returns true if that cannot change the order of the deliveries or a job's outcome. */
+static bool
+ignores_dispatch(const struct publish_fields *first, const struct publish_fields *p)
+{
+    return p->fields.job_size == 0 && p->fields.priority == first->fields.priority &&
+           p->fields.key_size == first->fields.key_size &&
+           (p->fields.key_size == 0 || slice_equal(key_of(p), key_of(first)));
+}
+
 /* The replies of a batch leave together, so its publishes must have the same durability. One that
  * needs no fsync would otherwise wait for it. A publish with a field of a later format version must
  * stay single, because a cluster with an earlier version would reject its whole batch. */
@@ -22,6 +40,7 @@ may_join(const struct request *first, const struct request *r)
         return r->settle.has_id && r->settle.outcome == OUTCOME_ACK;
     return r->rpc.kind == RPC_PUBLISH && r->publish.body != nullptr &&
            message_fields_version(&r->publish.fields) == FORMAT_VERSION_FIRST &&
+           ignores_dispatch(&first->publish, &r->publish) &&
            r->publish.fields.durability == first->publish.fields.durability &&
            r->publish.uses_default_durability == first->publish.uses_default_durability;
 }
