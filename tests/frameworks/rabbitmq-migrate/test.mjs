@@ -2,6 +2,8 @@
 // HF_MIGRATE_MESSAGES changes the number of messages that move while processes are killed.
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import net from "node:net";
 import { test } from "node:test";
 import { closeAll, connect, get, openChannel, publish } from "../../e2e/amqp091/support.mjs";
 import { EXIT } from "../../e2e/lib/ctl.mjs";
@@ -41,6 +43,28 @@ async function addUser(name, tags, write) {
   await api("PUT", `users/${name}`, { password: name, tags });
   await api("PUT", `permissions/%2F/${name}`, { configure: ".*", write, read: ".*" });
   return RABBITMQ_URL.replace("//", `//${name}:${name}@`);
+}
+
+/** Starts a relay to RabbitMQ that reports neither messages nor consumers for any queue, as RabbitMQ does for a quorum
+ * queue that is slow to answer. Returns its URL. */
+async function startSlowCounts(t) {
+  const DECLARE_OK = 0x0032000b;
+  const server = net.createServer((client) => {
+    const broker = net.connect(new URL(RABBITMQ_URL).port, "127.0.0.1");
+    let rest = Buffer.alloc(0);
+    client.on("error", () => broker.destroy()).pipe(broker);
+    broker.on("error", () => {}).on("close", () => client.destroy());
+    broker.on("data", (data) => {
+      rest = Buffer.concat([rest, data]);
+      for (let end; rest.length >= 7 && (end = rest.readUInt32BE(3) + 8) <= rest.length; rest = rest.subarray(end)) {
+        if (rest[0] === 1 && rest.readUInt32BE(7) === DECLARE_OK) rest.fill(0, end - 9, end - 1);
+        client.write(rest.subarray(0, end));
+      }
+    });
+  });
+  t.after(() => server.close());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return `amqp://guest:guest@127.0.0.1:${server.address().port}`;
 }
 
 test("migrate moves messages from RabbitMQ and back", async (t) => {
@@ -240,6 +264,20 @@ test("migrate moves messages from RabbitMQ and back", async (t) => {
     assert.ok(await hasExchange());
     await rabbit.deleteQueue("work");
     await until(async () => !(await hasExchange()));
+  });
+
+  await t.test("the way back does not use up the deliveries of a message in a slow quorum queue", async (t) => {
+    await declare("slow", { ...QUORUM, maxLength: 3 });
+    await fill(rabbit, "slow", numbers(3));
+    await fill(here, "slow", ["x"]);
+    const broker = [await startSlowCounts(t), ...BROKER.slice(1)];
+    const run = startMigration(fixture.cluster, ["to", ...broker, "--queue", "slow"]);
+    t.after(() => run.child.kill("SIGKILL"));
+    // The tool holds at most one message, so a lower count is a loss.
+    await until(async () => run.child.exitCode !== null || (await countOf(rabbit, "slow")) === 1, WAIT_MS, 500);
+    await until(async () => (assert.equal(await countOf(rabbit, "slow"), 3), true), 30000);
+    assert.match((await resultOf(run, EXIT.failed)).stderr, /'slow'.*too slow/);
+    assert.deepEqual([await drain(rabbit, "slow"), await drain(here, "slow")], [numbers(3), ["x"]]);
   });
 
   for (const [queue, isSingle] of [

@@ -338,6 +338,7 @@ rabbit_link_recount(struct rabbit_link *l, const char *queue, uint64_t *ret_mess
                            queue, &without);
     if (code == CTL_DONE && with.consumers == 0) {
         abandon(l);
+        *ret_messages = 1;
         return ctl_fail(l->o, CTL_UNREACHABLE, "the queue '%s' at %s does not answer", queue,
                         l->broker->url);
     }

@@ -69,7 +69,8 @@ enum ctl_exit rabbit_link_count(struct rabbit_link *l,
 
 /* Counts a quorum queue for which rabbit_link_count() has found neither messages nor consumers. RabbitMQ
  * also reports that if the queue has no leader or is slow to answer, and this function then fails.
- * The user needs read permission. If the queue does have messages, one of them is redelivered. */
+ * The user needs read permission. If the queue does have messages, one of them is redelivered. Even
+ * after a failure, *ret_messages is not 0 if that may have happened. */
 enum ctl_exit
 rabbit_link_recount(struct rabbit_link *l, const char *queue, uint64_t *ret_messages) MUST_USE;
 

@@ -21,6 +21,7 @@
 #define LIST_EVERY_MS   10000
 #define STALE_MS        15000       /* The age that a size from the management API can have. */
 #define PROVEN_BYTES    (64u << 10) /* No broker limits its messages to less. */
+#define RETURNS_MAX     5           /* A quorum queue drops a message that has returned 20 times. */
 #define SIZE_LIMIT_TEXT "is larger than configured max size "
 
 /* The target_data of a queue. */
@@ -29,6 +30,8 @@ struct target_queue {
     uint64_t max_bytes;
     bool is_listed; /* False if its limits are unknown. */
     bool is_quorum;
+    bool is_recounted; /* True if `ready` is from rabbit_link_recount(). */
+    unsigned returns;  /* The deliveries of its first message that recounts may have used up. */
     uint64_t ready;
     uint64_t listed_bytes; /* The size of its ready messages according to the management API. */
     bool has_size;         /* False if the management API reports no size. */
@@ -129,6 +132,31 @@ is_limited(const struct target_queue *data)
     return data->max_messages != UINT64_MAX || data->max_bytes != UINT64_MAX;
 }
 
+/* Counts q again if it is limited and may only seem empty. */
+static enum ctl_exit
+verify_count(struct rabbit_target *t, struct migrate_queue *q, struct target_queue *data)
+{
+    const bool was_recounted = data->is_recounted;
+    data->is_recounted = data->is_quorum && is_limited(data) && !q->is_missing &&
+                         !q->has_target_consumer && q->capacity == 0;
+    if (!data->is_recounted) {
+        if (!was_recounted && q->capacity < data->ready) /* Its first message has left. */
+            data->returns = 0;
+        return CTL_DONE;
+    }
+    if (data->returns == RETURNS_MAX)
+        return ctl_fail(t->link.o, CTL_FAILED,
+                        "the queue '%s' at %s is too slow to report its length: wait until the "
+                        "broker is less busy",
+                        q->name, t->link.broker->url);
+    const enum ctl_exit code = rabbit_link_recount(&t->link, q->name, &q->capacity);
+    if (q->capacity > 0)
+        data->returns++;
+    else if (code == CTL_DONE)
+        data->returns = 0;
+    return code;
+}
+
 static enum ctl_exit
 count(struct rabbit_target *t, struct migrate_queues *queues)
 {
@@ -147,9 +175,7 @@ count(struct rabbit_target *t, struct migrate_queues *queues)
     for (size_t i = 0; code == CTL_DONE && i < queues->count; i++) {
         struct migrate_queue *q = queues->items[i];
         struct target_queue *data = data_of(t, q->name);
-        if (data->is_quorum && is_limited(data) && !q->is_missing && !q->has_target_consumer &&
-            q->capacity == 0)
-            code = rabbit_link_recount(&t->link, q->name, &q->capacity);
+        code = verify_count(t, q, data);
         data->ready = q->capacity;
         if (data->ready == 0 || now_monotonic_ms() > data->sent_ms + STALE_MS + LIST_EVERY_MS)
             data->sent_bytes = 0;
