@@ -166,6 +166,22 @@ test("pages are joined, failed requests are repeated, and what cannot move is re
   assert.match(err, /theirs.*another account or region/);
 });
 
+test("a subscription moves if its endpoint has the client's shorter name for the region", async () => {
+  const endpoint = `arn:aws:sqs:eu:${OLD_ACCOUNT}:lost`;
+  const row = `<Protocol>sqs</Protocol><Endpoint>${endpoint}</Endpoint><SubscriptionArn>arn:s</SubscriptionArn>`;
+  const results = {
+    ListTopics: `<Topics><member><TopicArn>arn:aws:sns:us-east-1:${OLD_ACCOUNT}:news</TopicArn></member></Topics>`,
+    GetTopicAttributes: "<Attributes/>",
+    ListTagsForResource: "<Tags/>",
+    ListSubscriptionsByTopic: `<Subscriptions><member>${row}</member></Subscriptions>`,
+    GetSubscriptionAttributes: "<Attributes/>",
+  };
+  f.intercept = (action) =>
+    results[action] && { status: 200, text: `<R><${action}Result>${results[action]}</${action}Result></R>` };
+  const { out, err } = await read(0, { AWS_REGION: "eu" });
+  assert.deepEqual([err, Object.keys(JSON.parse(out).subscriptions.news)], ["", ["lost"]]);
+});
+
 test("without a permission for SNS, the file has the queues and a note", async () => {
   const text = "<ErrorResponse><Error><Code>AuthorizationError</Code><Message>no</Message></Error></ErrorResponse>";
   f.intercept = (action) => (action === "ListTopics" ? { status: 403, text } : undefined);

@@ -68,7 +68,8 @@ static bool
 is_in(const char *arn, const struct location *here)
 {
     const struct location l = location_of(arn);
-    return memcmp(&l, here, sizeof l) == 0;
+    return strcmp(l.partition, here->partition) == 0 && strcmp(l.region, here->region) == 0 &&
+           strcmp(l.account, here->account) == 0;
 }
 
 static bool
