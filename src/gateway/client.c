@@ -20,6 +20,7 @@
 #define REMOVALS_DIVISOR 8
 
 #define UNCONFIRMED_ACKS_SINCE 2 /* The format version with a login's has_unconfirmed_acks. */
+#define COMBINING_SINCE        3 /* The format version without a login's forbids_combining. */
 
 static bool
 has_conn(const void *key, const struct map_node *node)
@@ -235,6 +236,8 @@ begin_login(const struct gateway *g, struct gateway_client *client, struct reque
     client->can_move = can_move(&r->rpc);
     /* A leader of version 1 would reply to the logout without waiting for the fsync of the acks. */
     r->login->has_unconfirmed_acks &= format_has(g->state->format_version, UNCONFIRMED_ACKS_SINCE);
+    /* An earlier leader counts all entries of a batch towards max-length, even with a consumer. */
+    r->login->forbids_combining = !format_has(g->state->format_version, COMBINING_SINCE);
 }
 
 void

@@ -482,6 +482,8 @@ struct login_fields {
     bool has_unconfirmed_acks; /* True if a subscriber's ack batches need not wait for an fsync. */
     bool
         confirms_started; /* True if a batch may contain PUBLISH_JOB_REPLACED_STARTED. Not encoded. */
+    /* Set by the gateway if the leader may treat a batch unlike single requests. Not encoded. */
+    bool forbids_combining;
 };
 
 enum reply_shape {

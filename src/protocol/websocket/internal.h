@@ -56,7 +56,7 @@ struct websocket {
     /* True for a client that has logged in in extended mode. Its messages are limited
      * by LIMIT_EXTENDED_FRAME_BYTES instead of max-ws-msg-len. */
     bool has_extended_limit;
-    bool is_topic;         /* True if `queue` is the number of a topic. */
+    bool never_combines;   /* True for a topic, or if the login has forbids_combining. */
     bool has_batches;      /* True if the login has enabled batches (batch.h). */
     bool confirms_started; /* See struct login_fields. */
     /* The size of the last frame with a batch of deliveries, if further deliveries may

@@ -126,7 +126,7 @@ select_target(struct stream *s, const struct http_upgrade *upgrade)
         ws->control = control_conn_new();
         return ws->control != NULL ? ST_OK : ST_AGAIN;
     }
-    ws->is_topic = name_is_topic(upgrade->path);
+    ws->never_combines = name_is_topic(upgrade->path);
     /* The node could catch up between a failed lookup and a later check. */
     bool is_unsure = may_lack_queues(&context->options.control);
     enum status status = upgrade->path.size > 0 ? s->ops->find_queue(s, upgrade->path, &ws->queue)

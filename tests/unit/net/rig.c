@@ -169,11 +169,11 @@ rig_set_queue(struct rig *r, const struct net_queue *queue)
 }
 
 /* The fake core answers only single requests, and whether the protocol combines two depends on
- * their timing. It never combines those for a topic. */
+ * their timing. */
 static size_t
 parse_singly(struct stream *s, uint8_t *data, size_t size)
 {
-    ((struct websocket *)s->state)->is_topic = true;
+    ((struct websocket *)s->state)->never_combines = true;
     return websocket_protocol()->parse(s, data, size);
 }
 

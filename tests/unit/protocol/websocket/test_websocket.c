@@ -375,17 +375,21 @@ END_TEST
 
 START_TEST(combined_requests_are_small_and_count_singly_towards_the_limits)
 {
-    bool is_topic = _i == 1;
+    bool is_single = _i == 1;
     uint32_t count = 0;
-    log_in(1000);
-    ((struct websocket *)sockets.stream.state)->is_topic = is_topic;
+    bytes_put_text(&in, UPGRADE);
+    put_frame(LOGIN);
+    ck_assert(send_in_steps(1000));
+    struct request *login = sockets_next(&sockets);
+    login->login->forbids_combining = is_single;
+    sockets_deliver(&sockets, &login->rpc);
     for (int i = 0; i < LIMIT_PENDING_REQUESTS + 1; i++)
         put_frame("a");
     ck_assert(send_in_steps(in.size));
     for (struct request *r; (r = sockets_next(&sockets)) != nullptr;) {
-        ck_assert_int_eq(r->rpc.kind, is_topic ? RPC_PUBLISH : RPC_BATCH);
+        ck_assert_int_eq(r->rpc.kind, is_single ? RPC_PUBLISH : RPC_BATCH);
         ck_assert_uint_le(r->charged_bytes, COMBINED_MAX_BYTES);
-        count += is_topic ? 1 : r->batch->count;
+        count += is_single ? 1 : r->batch->count;
         sockets_deliver(&sockets, &r->rpc);
     }
     ck_assert_uint_eq(count, LIMIT_PENDING_REQUESTS);
