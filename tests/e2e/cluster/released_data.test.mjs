@@ -210,7 +210,7 @@ async function checkMembers(file, expected) {
 test("the fixtures of the first released commits exist", () => {
   for (const commit of ["fb7bd1db0", "a4eb0e1b2"])
     assert.ok(names.includes(commit) && names.includes(`${commit}-members`));
-  assert.ok(names.includes("fdb1b3e98") && names.includes("3a0da62fc"));
+  assert.ok(names.includes("fdb1b3e98") && names.includes("dffea2d12"));
 });
 
 for (const name of names) {
