@@ -31,18 +31,26 @@ fits_entry(const struct queue *q, const struct client_batch *batch)
     return admission_fits_entry(q, batch->count, size_bytes);
 }
 
+/* Returns true if a dispatch can make space for a publish that the queue would otherwise reject. A
+ * consumer takes a message out of the length, and one that sends no acks also out of the queue. */
+static bool
+needs_dispatch(const struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    return (trim_has_length_limit(q) && !queue_drops_head(q)) ||
+           q->counts.messages + lq->admitted.messages >= q->settings[SETTING_MAX_MESSAGES];
+}
+
 static void
 handle_publishes(struct broker *b, struct client *c, struct request *r)
 {
     struct client_batch *batch = r->batch;
     bool fits = fits_entry(c->lq->queue, batch);
-    bool rejects_by_length = trim_has_length_limit(c->lq->queue) && !queue_drops_head(c->lq->queue);
     bool is_stored = false;
     uint64_t required_batch = BATCH_NONE;
     for (uint32_t i = 0; i < batch->count; i++) {
         struct client_batch_entry *entry = &batch->entries[i];
-        /* A length limit must not count an earlier entry for which a consumer is ready. */
-        if (rejects_by_length && is_stored)
+        if (is_stored && needs_dispatch(c->lq))
             publish_dispatch(b, c->lq);
         struct publish_result result = {.code = fits ? entry->parser_code : FAILURE_REQUEST_SIZE};
         if (result.code == FAILURE_NONE)

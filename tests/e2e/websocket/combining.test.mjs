@@ -2,6 +2,7 @@
 // the same replies and deliveries, and the queue must have the same messages.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
+import { closeAll, connect, consume, openChannel } from "../amqp091/support.mjs";
 import { Topics } from "../lib/subscriptions.mjs";
 
 const NO_SUCH_ID = "01900000-0000-7000-8000-000000000000";
@@ -119,3 +120,18 @@ for (const [node, role] of ["the leader", "a follower"].entries())
       assert.equal(failures.length, scenario.errors, JSON.stringify(failures));
       assert.deepEqual(await play(inOneWrite, scenario), singly);
     });
+
+test("a consumer without acks keeps a small queue from filling within one write", async (context) => {
+  context.after(closeAll);
+  await t.json("queue create small", "max-messages=4");
+  const { nodes, access_key: key } = t.cluster.info;
+  const channel = await openChannel(await connect(nodes[t.node].amqp_login, { key }));
+  const consumer = await consume(channel, "small", { noAck: true });
+  const publisher = await t.client("small", "publisher");
+  for (const send of [oneByOne, inOneWrite]) {
+    const failures = (await send(publisher, numbered(20))).filter(({ code }) => code);
+    assert.deepEqual(failures, [], send.name);
+    await consumer.take(20);
+  }
+  await publisher.drop();
+});
