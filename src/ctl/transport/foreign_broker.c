@@ -133,13 +133,19 @@ foreign_broker_parse(const struct options *o, const char *text, struct foreign_b
     enum ctl_exit code = ctl_check_file(o, ret->ca);
     if (code != CTL_DONE)
         return code;
-    return is_amqp ? complete_rabbitmq(o, host, ret) : complete_sqs(o, ret);
+    if (!is_amqp)
+        return complete_sqs(o, ret);
+    ret->connections = curl_share_init();
+    (void)curl_share_setopt(ret->connections, CURLSHOPT_SHARE, CURL_LOCK_DATA_CONNECT);
+    return complete_rabbitmq(o, host, ret);
 }
 
 void
 foreign_broker_fini(struct foreign_broker *b)
 {
     explicit_bzero(b->password, sizeof b->password);
+    (void)curl_share_cleanup(b->connections);
+    b->connections = NULL;
 }
 
 void
@@ -217,6 +223,7 @@ foreign_broker_get(const struct options *o,
     struct curl_slist *route = b->tls_name != NULL
                                    ? foreign_broker_expect_name(curl, (char *)url.data, b->tls_name)
                                    : NULL;
+    (void)curl_easy_setopt(curl, CURLOPT_SHARE, b->connections);
     (void)curl_easy_setopt(curl, CURLOPT_USERNAME, b->user);
     (void)curl_easy_setopt(curl, CURLOPT_PASSWORD, b->password);
     (void)curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, body_cb);

@@ -27,6 +27,7 @@ struct foreign_broker {
     /* For RabbitMQ: */
     char vhost[FOREIGN_TEXT_BYTES];
     char management[FOREIGN_URL_BYTES]; /* It has no login and no final slash. */
+    void *connections; /* The CURLSH that keeps the connection to that API open, or NULL. */
     /* For SQS: */
     char region[FOREIGN_TEXT_BYTES];
     const char *session_token; /* Borrowed from the environment, or NULL. */
@@ -38,7 +39,7 @@ enum ctl_exit foreign_broker_parse(const struct options *o,
                                    const char *text,
                                    struct foreign_broker *ret) MUST_USE;
 
-/* Wipes the password. */
+/* Wipes the password, and closes the connection to the management API. */
 void foreign_broker_fini(struct foreign_broker *b);
 
 /* Appends `text` as one component of a URL's path. */

@@ -74,6 +74,7 @@ test("migrate moves messages from RabbitMQ and back", async (t) => {
   const key = fixture.cluster.info.access_key;
   const here = await openChannel(await connect(fixture.node.amqp_login, { key }));
   const declare = (queue, options) => Promise.all([rabbit, here].map((channel) => channel.assertQueue(queue, options)));
+  const take = async (queue) => String((await until(() => rabbit.get(queue, { noAck: true }), WAIT_MS)).content);
 
   // This test moves all queues, so it runs before the others leave messages behind.
   await t.test("the way back respects the limit of a queue that is created meanwhile", async () => {
@@ -152,7 +153,7 @@ test("migrate moves messages from RabbitMQ and back", async (t) => {
   /** Checks that `run` waits at a queue with space for two messages, and loses none of numbers(5). */
   async function checkLimit(run, queue) {
     await until(() => run.stderr.includes(`'${queue}', which is full`) || run.child.exitCode !== null, WAIT_MS);
-    for (const body of numbers(5)) assert.equal(String((await get(rabbit, queue)).content), body);
+    for (const body of numbers(5)) assert.equal(await take(queue), body);
     await resultOf(run);
   }
 
@@ -178,6 +179,22 @@ test("migrate moves messages from RabbitMQ and back", async (t) => {
     await fill(here, "capped", numbers(5));
     await checkLimit(start("to", "capped"), "capped");
   });
+
+  for (const [queue, kind, options] of [
+    ["narrowed", "policies", QUORUM],
+    ["restricted", "operator-policies", {}],
+  ])
+    await t.test(`the way back respects ${kind} that are set meanwhile`, async (t) => {
+      await declare(queue, options);
+      await fill(here, queue, ["x"]);
+      const run = start("to", queue, "--follow");
+      t.after(() => (run.child.kill("SIGINT"), run.ended));
+      await get(rabbit, queue);
+      await api("PUT", `${kind}/%2F/${queue}`, { pattern: `^${queue}$`, definition: { "max-length": 2 } });
+      await fill(here, queue, numbers(4));
+      await until(async () => run.stderr.includes(`'${queue}'`) || (await countOf(here, queue)) === 0, WAIT_MS, 3000);
+      for (const body of numbers(4)) assert.equal(await take(queue), body);
+    });
 
   await t.test("messages that exceed the target's limit in bytes wait without a redelivery", async () => {
     const bodies = numbers(1500).map((n) => n.padStart(100));
@@ -254,6 +271,24 @@ test("migrate moves messages from RabbitMQ and back", async (t) => {
     await resultOf(start("to", "work"));
     assert.deepEqual(await retry(), ["mail.send", "b again"]);
 
+    // The list of permissions lacks the users of such a plugin.
+    const switchPlugin = async (verb) => {
+      shell(`rabbitmq-plugins ${verb} rabbitmq_auth_backend_oauth2`);
+      const plugins = async () => (await (await api("GET", "nodes")).json())[0].enabled_plugins;
+      await until(
+        async () => (await plugins()).includes("rabbitmq_auth_backend_oauth2") === (verb === "enable"),
+        WAIT_MS,
+      );
+    };
+    await switchPlugin("enable");
+    await publish(here, "tasks", "mail.send", "d");
+    const external = await resultOf(start("to", "work"), EXIT.denied);
+    assert.match(external.stderr, /'work'.*OAuth.*'holdfast.migrate.work'.*--force/);
+    assert.deepEqual([await countOf(here, "work"), await countOf(rabbit, "work")], [1, 0]);
+    await resultOf(start("to", "work", "--force"));
+    assert.deepEqual(await retry(), ["mail.send", "d again"]);
+    await switchPlugin("disable");
+
     // The default exchange would also route by this header.
     await publish(here, "", "work", "c", { CC: "audit" });
     await resultOf(start("to", "work"));
@@ -270,14 +305,16 @@ test("migrate moves messages from RabbitMQ and back", async (t) => {
     await declare("slow", { ...QUORUM, maxLength: 3 });
     await fill(rabbit, "slow", numbers(3));
     await fill(here, "slow", ["x"]);
+    await until(async () => (await (await api("GET", "queues/%2F/slow")).json()).messages === 3, WAIT_MS);
     const broker = [await startSlowCounts(t), ...BROKER.slice(1)];
     const run = startMigration(fixture.cluster, ["to", ...broker, "--queue", "slow"]);
     t.after(() => run.child.kill("SIGKILL"));
-    // The tool holds at most one message, so a lower count is a loss.
-    await until(async () => run.child.exitCode !== null || (await countOf(rabbit, "slow")) === 1, WAIT_MS, 500);
-    await until(async () => (assert.equal(await countOf(rabbit, "slow"), 3), true), 30000);
-    assert.match((await resultOf(run, EXIT.failed)).stderr, /'slow'.*too slow/);
-    assert.deepEqual([await drain(rabbit, "slow"), await drain(here, "slow")], [numbers(3), ["x"]]);
+    await until(() => run.stderr.includes("'slow', which is full") || run.child.exitCode !== null, WAIT_MS);
+    run.child.kill("SIGINT");
+    await run.ended;
+    const first = await get(rabbit, "slow");
+    assert.deepEqual([String(first.content), first.fields.redelivered], ["0", false]);
+    assert.deepEqual([await drain(rabbit, "slow"), await drain(here, "slow")], [numbers(3).slice(1), ["x"]]);
   });
 
   for (const [queue, isSingle] of [

@@ -18,6 +18,8 @@ static enum ctl_exit
 get(const struct options *o, const struct foreign_broker *b, const char *path, struct bytes *body)
 {
     const char *gap = strstr(path, "%s");
+    if (gap == NULL)
+        return foreign_broker_get(o, b, path, body);
     struct bytes target = {};
     bytes_put(&target, path, (size_t)(gap - path));
     foreign_broker_put_escaped(&target, b->vhost);
@@ -95,6 +97,9 @@ rabbit_list_read(const struct options *o,
 
 enum policy_list { OF_USERS, OF_OPERATORS, POLICY_LISTS };
 
+static const char *const policy_paths[] = {[OF_USERS] = "/api/policies/%s",
+                                           [OF_OPERATORS] = "/api/operator-policies/%s"};
+
 struct policy {
     struct slice name;
     struct pattern *pattern; /* NULL if it cannot be compiled. */
@@ -116,10 +121,9 @@ struct queue_reader {
 static enum ctl_exit
 read_policies(struct queue_reader *r, enum policy_list kind)
 {
-    const char *path = kind == OF_USERS ? "/api/policies/%s" : "/api/operator-policies/%s";
     struct json_object row = {};
     struct slice element;
-    const enum ctl_exit code = get_list(r->o, r->broker, path, &r->lists[kind]);
+    const enum ctl_exit code = get_list(r->o, r->broker, policy_paths[kind], &r->lists[kind]);
     struct slice rest = slice_of(r->lists[kind].data, r->lists[kind].size);
     while (code == CTL_DONE && reply_next(&rest, &element)) {
         char text[PATTERN_BYTES] = "";
@@ -219,6 +223,25 @@ rabbit_queues_read(const struct options *o,
         bytes_fini(&r.lists[kind]);
     }
     return code ?: r.code;
+}
+
+bool
+rabbit_policies_are_unchanged(const struct options *o,
+                              const struct foreign_broker *b,
+                              struct bytes *known)
+{
+    struct bytes current = {}, list = {};
+    bool is_read = true;
+    for (enum policy_list kind = 0; is_read && kind < POLICY_LISTS; kind++) {
+        is_read = get_list(o, b, policy_paths[kind], &list) == CTL_DONE;
+        bytes_put(&current, list.data, list.size);
+    }
+    const bool is_unchanged = is_read && slice_equal(slice_of(current.data, current.size),
+                                                     slice_of(known->data, known->size));
+    bytes_fini(&list);
+    bytes_fini(known);
+    *known = current;
+    return is_unchanged;
 }
 
 struct slice

@@ -33,6 +33,12 @@ enum ctl_exit rabbit_queues_read(const struct options *o,
                                  rabbit_row_cb *row_cb,
                                  void *ctx) MUST_USE;
 
+/* Returns true if the policies can be read and equal those in `known`, which it replaces with them. Call
+ * it under ctl_silence(). */
+bool rabbit_policies_are_unchanged(const struct options *o,
+                                   const struct foreign_broker *b,
+                                   struct bytes *known);
+
 /* Returns the raw value of the member `key` of the object `member` in a row. Its data is NULL if there
  * is none. */
 struct slice rabbit_row_find(const struct json_object *row, const char *member, const char *key);

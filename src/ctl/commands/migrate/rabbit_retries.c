@@ -1,5 +1,5 @@
-/* Only an administrator may read permissions, so any other user moves only the messages that keep their
- * exchange. */
+/* Only an administrator may read permissions, and their list lacks the users of a plugin such as LDAP's.
+ * Without a complete list, only the messages that keep their exchange move, unless --force is given. */
 #include "ctl/commands/migrate/rabbit_retries.h"
 
 #include "base/mem.h"
@@ -11,6 +11,7 @@
 #include <string.h>
 
 #define READ_EVERY_MS 10000
+#define LOGIN_PLUGINS "rabbitmq_auth_backend_"
 
 struct user {
     const char *name;
@@ -22,7 +23,7 @@ struct rabbit_retries {
     const struct options *o;
     const struct foreign_broker *broker;
     uint64_t read_ms;
-    bool is_denied;               /* True if the broker does not show its permissions. */
+    const char *doubt;            /* The reason why `permissions` may be incomplete, or NULL. */
     struct json_node permissions; /* Has a child for each element of `users`. */
     struct user *users;
     /* The last choice, which the next message probably shares: */
@@ -64,6 +65,27 @@ pattern_of(const struct json_node *row, const char *permission)
     return pattern_new(text[0] != '\0' ? text : "^$");
 }
 
+/* Sets r->doubt unless the nodes show that only RabbitMQ's own users can log in. */
+static enum ctl_exit
+examine_plugins(struct rabbit_retries *r)
+{
+    struct json_node nodes = {};
+    bool has_list = false;
+    const enum ctl_exit code =
+        rabbit_tree_read(r->o, r->broker, "/api/nodes?columns=enabled_plugins", &nodes);
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        const struct json_node *plugins = json_tree_get(&nodes.children[i], "enabled_plugins");
+        has_list |= plugins->count > 0;
+        for (uint32_t k = 0; k < plugins->count; k++)
+            if (slice_begins_with(slice_from_text(plugins->children[k].text), LOGIN_PLUGINS))
+                r->doubt = "RabbitMQ does not list the users of its plugin for OAuth, LDAP or HTTP";
+    }
+    if (!has_list)
+        r->doubt = "RabbitMQ does not show whether it has users from OAuth or LDAP";
+    json_tree_fini(&nodes);
+    return code == CTL_UNREACHABLE ? code : CTL_DONE;
+}
+
 /* Another cluster of Holdfast has no such list. */
 static enum ctl_exit
 read_if_due(struct rabbit_retries *r)
@@ -71,11 +93,14 @@ read_if_due(struct rabbit_retries *r)
     if (r->read_ms != 0 && now_monotonic_ms() < r->read_ms + READ_EVERY_MS)
         return CTL_DONE;
     forget(r);
-    const enum ctl_exit code =
+    enum ctl_exit code =
         rabbit_tree_read(r->o, r->broker, "/api/vhosts/%s/permissions", &r->permissions);
+    if (code == CTL_DONE)
+        code = examine_plugins(r);
     if (code != CTL_DONE && code != CTL_DENIED && code != CTL_NOT_FOUND)
         return code;
-    r->is_denied = code == CTL_DENIED;
+    if (code == CTL_DENIED)
+        r->doubt = "only a user with the tag administrator sees their permissions";
     r->read_ms = now_monotonic_ms();
     r->users = mem_calloc(r->permissions.count + 1, sizeof *r->users);
     for (uint32_t i = 0; i < r->permissions.count; i++) {
@@ -128,12 +153,11 @@ decide(struct rabbit_retries *r, const char *queue, const char *fanout)
                         "RabbitMQ's user '%s' could not retry the messages of the queue '%s': give "
                         "it write permission on the exchange '%s'",
                         user, queue, fanout);
-    if (r->is_denied)
-        return ctl_fail(
-            r->o, CTL_DENIED,
-            "cannot check that the workers may retry the messages of the queue '%s': log "
-            "in to RabbitMQ as a user with the tag administrator",
-            queue);
+    if (r->doubt != NULL && !r->o->is_forced)
+        return ctl_fail(r->o, CTL_DENIED,
+                        "cannot check that the workers may retry the messages of the queue '%s', "
+                        "because %s: if they may write to the exchange '%s', add --force",
+                        queue, r->doubt, r->is_default ? "amq.default" : fanout);
     return CTL_DONE;
 }
 

@@ -19,9 +19,8 @@
 
 #define EXCHANGE_PREFIX "holdfast.migrate."
 #define LIST_EVERY_MS   10000
-#define STALE_MS        15000       /* The age that a size from the management API can have. */
-#define PROVEN_BYTES    (64u << 10) /* No broker limits its messages to less. */
-#define RETURNS_MAX     5           /* A quorum queue drops a message that has returned 20 times. */
+#define STALE_MS        (15000 + LIST_EVERY_MS) /* The age that a listed length or size can have. */
+#define PROVEN_BYTES    (64u << 10)             /* No broker limits its messages to less. */
 #define SIZE_LIMIT_TEXT "is larger than configured max size "
 
 /* The target_data of a queue. */
@@ -30,12 +29,12 @@ struct target_queue {
     uint64_t max_bytes;
     bool is_listed; /* False if its limits are unknown. */
     bool is_quorum;
-    bool is_recounted; /* True if `ready` is from rabbit_link_recount(). */
-    unsigned returns;  /* The deliveries of its first message that recounts may have used up. */
     uint64_t ready;
-    uint64_t listed_bytes; /* The size of its ready messages according to the management API. */
-    bool has_size;         /* False if the management API reports no size. */
-    uint64_t sent_bytes;   /* What this target has sent, and that size may lack. */
+    uint64_t filled_ms;       /* When a count last found messages. */
+    uint64_t listed_messages; /* Its length according to the management API. */
+    uint64_t listed_bytes;    /* The size of its ready messages according to the management API. */
+    bool has_size;            /* False if the management API reports no size. */
+    uint64_t sent_bytes;      /* What this target has sent, and that size may lack. */
     uint64_t sent_ms;
     uint64_t bound_epoch; /* The connection that has bound its exchange, or 0. */
 };
@@ -47,6 +46,7 @@ struct rabbit_target {
     uint64_t epoch;    /* The number of the connection. */
     uint64_t next_tag; /* The number of the next publish on the channel. */
     uint64_t listed_ms;
+    struct bytes policies;        /* Their text before the last batch. */
     uint64_t max_body_bytes;      /* The broker's limit, once a message has exceeded it. */
     uint64_t proven_bytes;        /* A size that the broker is known to accept. */
     struct migrate_queues listed; /* The broker's queues. Only they have a struct target_queue. */
@@ -94,6 +94,7 @@ queue_row_cb(void *ctx, const char *name, const struct json_object *row)
     struct target_queue *data = data_of(ctx, name);
     data->max_messages = min_u64(data->max_messages, rabbit_row_limit(row, "max-length"));
     data->max_bytes = min_u64(data->max_bytes, rabbit_row_limit(row, "max-length-bytes"));
+    data->listed_messages = max_u64(data->listed_messages, reply_u64(row, "messages"));
     data->listed_bytes = max_u64(data->listed_bytes, reply_u64(row, "message_bytes_ready"));
     data->is_listed = true;
     data->is_quorum = slice_equal_text(reply_text(row, "type"), "quorum");
@@ -109,7 +110,7 @@ list_if_due(struct rabbit_target *t)
     for (size_t i = 0; i < t->listed.count; i++) {
         struct target_queue *data = t->listed.items[i]->target_data;
         data->max_messages = data->max_bytes = UINT64_MAX;
-        data->listed_bytes = 0;
+        data->listed_messages = data->listed_bytes = 0;
         data->has_size = data->is_listed = false;
     }
     enum ctl_exit code = rabbit_queues_read(l->o, l->broker, queue_row_cb, t);
@@ -132,28 +133,29 @@ is_limited(const struct target_queue *data)
     return data->max_messages != UINT64_MAX || data->max_bytes != UINT64_MAX;
 }
 
-/* Counts q again if it is limited and may only seem empty. */
+/* Corrects the count of a limited quorum queue that may only seem empty. A recount would use up a delivery
+ * of its first message, so it waits until the management API also finds the queue empty. */
 static enum ctl_exit
 verify_count(struct rabbit_target *t, struct migrate_queue *q, struct target_queue *data)
 {
-    const bool was_recounted = data->is_recounted;
-    data->is_recounted = data->is_quorum && is_limited(data) && !q->is_missing &&
-                         !q->has_target_consumer && q->capacity == 0;
-    if (!data->is_recounted) {
-        if (!was_recounted && q->capacity < data->ready) /* Its first message has left. */
-            data->returns = 0;
-        return CTL_DONE;
+    const uint64_t now_ms = now_monotonic_ms();
+    enum ctl_exit code = CTL_DONE;
+    if (data->is_quorum && is_limited(data) && !q->is_missing && !q->has_target_consumer &&
+        q->capacity == 0) {
+        const bool is_recent = now_ms < max_u64(data->filled_ms, data->sent_ms) + STALE_MS;
+        if (data->listed_messages > 0 || (data->ready > 0 && is_recent)) {
+            /* Others may have filled it since the listing, so only a real count allows more. */
+            q->capacity = UINT64_MAX;
+            return CTL_DONE;
+        }
+        code = rabbit_link_recount(&t->link, q->name, &q->capacity);
     }
-    if (data->returns == RETURNS_MAX)
+    if (code != CTL_DONE && q->capacity > 0)
         return ctl_fail(t->link.o, CTL_FAILED,
                         "the queue '%s' at %s is too slow to report its length: wait until the "
                         "broker is less busy",
                         q->name, t->link.broker->url);
-    const enum ctl_exit code = rabbit_link_recount(&t->link, q->name, &q->capacity);
-    if (q->capacity > 0)
-        data->returns++;
-    else if (code == CTL_DONE)
-        data->returns = 0;
+    data->filled_ms = q->capacity > 0 ? now_ms : data->filled_ms;
     return code;
 }
 
@@ -177,7 +179,7 @@ count(struct rabbit_target *t, struct migrate_queues *queues)
         struct target_queue *data = data_of(t, q->name);
         code = verify_count(t, q, data);
         data->ready = q->capacity;
-        if (data->ready == 0 || now_monotonic_ms() > data->sent_ms + STALE_MS + LIST_EVERY_MS)
+        if (data->ready == 0 || now_monotonic_ms() > data->sent_ms + STALE_MS)
             data->sent_bytes = 0;
         if (data->ready == 0)
             data->listed_bytes = 0;
@@ -380,6 +382,10 @@ send_cb(struct migrate_target *target, struct migrate_batch *batch)
     struct rabbit_target *t = (struct rabbit_target *)target;
     const struct options *o = t->link.o;
     enum ctl_exit code = CTL_DONE;
+    ctl_silence(o, true);
+    if (!rabbit_policies_are_unchanged(o, t->link.broker, &t->policies))
+        t->listed_ms = 0; /* A queue may have a new limit. */
+    ctl_silence(o, false);
     for (size_t at = 0, end; code == CTL_DONE && at < batch->count; at = end) {
         const struct migrate_item *item = &batch->items[at];
         end = item->outcome != ITEM_UNSENT ? at + 1 : end_of_group(t, batch, at);
@@ -416,6 +422,7 @@ close_cb(struct migrate_target *target)
     rabbit_link_close(&t->link);
     rabbit_retries_free(t->retries);
     migrate_queues_fini(&t->listed);
+    bytes_fini(&t->policies);
     mem_free(t);
 }
 
