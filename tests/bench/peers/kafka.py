@@ -151,7 +151,8 @@ class Kafka(Broker):
         while total < 4e6 * scale and time.monotonic() < deadline:
             result = self.transfer(min(25 * self.rate or 50000, 1e6) * scale)
             total += result["messages"]
-            print(f"kafka warm-up: {result['cpu_us'] / result['messages']:.1f} µs per message", file=sys.stderr)
+            rate, cost_us = result["messages"] * 1e6 / result["us"], result["cpu_us"] / result["messages"]
+            print(f"kafka warm-up: {rate:,.0f} per second, {cost_us:.1f} µs", file=sys.stderr)
 
     def throughput(self, mode, seconds):
         """The tools stop at a count. They connect within the measured time, so their burst is three times as long."""
