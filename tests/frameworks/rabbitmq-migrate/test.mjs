@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
+import http from "node:http";
 import net from "node:net";
 import { test } from "node:test";
 import { closeAll, connect, get, openChannel, publish } from "../../e2e/amqp091/support.mjs";
@@ -65,6 +66,17 @@ async function startSlowCounts(t) {
   t.after(() => server.close());
   await once(server.listen(0, "127.0.0.1"), "listening");
   return `amqp://guest:guest@127.0.0.1:${server.address().port}`;
+}
+
+/** Starts a relay to the management API that replies with `edit(path, text)`. Returns the arguments for it. */
+async function startEditedApi(t, edit) {
+  const server = http.createServer(async ({ url, headers: { authorization } }, response) => {
+    const reply = await fetch(RABBITMQ_API_URL + url, { headers: { authorization } });
+    response.writeHead(reply.status).end(edit(url, await reply.text()));
+  });
+  t.after(() => server.close());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return BROKER.with(2, `http://127.0.0.1:${server.address().port}`);
 }
 
 test("migrate moves messages from RabbitMQ and back", async (t) => {
@@ -195,6 +207,24 @@ test("migrate moves messages from RabbitMQ and back", async (t) => {
       await until(async () => run.stderr.includes(`'${queue}'`) || (await countOf(here, queue)) === 0, WAIT_MS, 3000);
       for (const body of numbers(4)) assert.equal(await take(queue), body);
     });
+
+  await t.test("the way back respects a policy that RabbitMQ shows before it has applied it", async (t) => {
+    const policy = { pattern: "^gradual$", definition: { "max-length": 2 } };
+    let shown;
+    const broker = await startEditedApi(t, (path, text) => (path.startsWith("/api/policies") && shown) || text);
+    await declare("gradual");
+    const run = startMigration(fixture.cluster, ["to", ...broker, "--queue", "gradual", "--follow"]);
+    t.after(() => (run.child.kill("SIGINT"), run.ended));
+    await fill(here, "gradual", ["before"]);
+    await take("gradual");
+    shown = JSON.stringify([{ name: "gradual", ...policy }]);
+    await fill(here, "gradual", ["meanwhile"]);
+    await take("gradual");
+    await api("PUT", "policies/%2F/gradual", policy);
+    await fill(here, "gradual", numbers(4));
+    await until(() => countOf(rabbit, "gradual"), WAIT_MS);
+    for (const body of numbers(4)) assert.equal(await take("gradual"), body);
+  });
 
   await t.test("messages that exceed the target's limit in bytes wait without a redelivery", async () => {
     const bodies = numbers(1500).map((n) => n.padStart(100));

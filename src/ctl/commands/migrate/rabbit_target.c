@@ -47,6 +47,7 @@ struct rabbit_target {
     uint64_t next_tag; /* The number of the next publish on the channel. */
     uint64_t listed_ms;
     struct bytes policies;        /* Their text before the last batch. */
+    uint64_t unsettled_ms;        /* Until then, a changed policy may still reach more queues. */
     uint64_t max_body_bytes;      /* The broker's limit, once a message has exceeded it. */
     uint64_t proven_bytes;        /* A size that the broker is known to accept. */
     struct migrate_queues listed; /* The broker's queues. Only they have a struct target_queue. */
@@ -116,6 +117,19 @@ list_if_due(struct rabbit_target *t)
     enum ctl_exit code = rabbit_queues_read(l->o, l->broker, queue_row_cb, t);
     t->listed_ms = code == CTL_DONE ? now_monotonic_ms() : 0;
     return code;
+}
+
+/* Makes a listing due while a queue may have a new limit. RabbitMQ shows a policy before it has applied
+ * it, which takes seconds with hundreds of queues. */
+static void
+watch_policies(struct rabbit_target *t)
+{
+    ctl_silence(t->link.o, true);
+    if (!rabbit_policies_are_unchanged(t->link.o, t->link.broker, &t->policies))
+        t->unsettled_ms = now_monotonic_ms() + STALE_MS;
+    ctl_silence(t->link.o, false);
+    if (t->listed_ms < t->unsettled_ms)
+        t->listed_ms = 0;
 }
 
 /* `capacity` has the ready messages until count() replaces it. */
@@ -382,10 +396,7 @@ send_cb(struct migrate_target *target, struct migrate_batch *batch)
     struct rabbit_target *t = (struct rabbit_target *)target;
     const struct options *o = t->link.o;
     enum ctl_exit code = CTL_DONE;
-    ctl_silence(o, true);
-    if (!rabbit_policies_are_unchanged(o, t->link.broker, &t->policies))
-        t->listed_ms = 0; /* A queue may have a new limit. */
-    ctl_silence(o, false);
+    watch_policies(t);
     for (size_t at = 0, end; code == CTL_DONE && at < batch->count; at = end) {
         const struct migrate_item *item = &batch->items[at];
         end = item->outcome != ITEM_UNSENT ? at + 1 : end_of_group(t, batch, at);
@@ -439,8 +450,11 @@ rabbit_target_open(const struct options *o,
         .max_body_bytes = UINT64_MAX,
         .proven_bytes = PROVEN_BYTES};
     enum ctl_exit code = connect_if_closed(t);
-    if (code == CTL_DONE)
+    if (code == CTL_DONE) {
+        watch_policies(t);
+        t->unsettled_ms = 0; /* The first reading is no change. */
         code = list_if_due(t);
+    }
     if (code == CTL_DONE)
         *ret_target = &t->target;
     else
