@@ -226,6 +226,18 @@ test("migrate moves messages from RabbitMQ and back", async (t) => {
     for (const body of numbers(4)) assert.equal(await take("gradual"), body);
   });
 
+  await t.test("the way back waits for the plugins of a RabbitMQ that has just started", async (t) => {
+    let blanks = 2;
+    const broker = await startEditedApi(t, (path, text) =>
+      path.startsWith("/api/nodes") && blanks-- > 0 ? "[{}]" : text,
+    );
+    await declare("early");
+    await here.bindQueue("early", "amq.direct", "early");
+    await publish(here, "amq.direct", "early", "x");
+    await resultOf(startMigration(fixture.cluster, ["to", ...broker, "--queue", "early"]));
+    assert.deepEqual(await drain(rabbit, "early"), ["x"]);
+  });
+
   await t.test("messages that exceed the target's limit in bytes wait without a redelivery", async () => {
     const bodies = numbers(1500).map((n) => n.padStart(100));
     await rabbit.assertQueue("sized", QUORUM);

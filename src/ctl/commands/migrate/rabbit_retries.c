@@ -11,6 +11,7 @@
 #include <string.h>
 
 #define READ_EVERY_MS 10000
+#define STARTING_MS   20000 /* How long a node that has started may lack its statistics. */
 #define LOGIN_PLUGINS "rabbitmq_auth_backend_"
 
 struct user {
@@ -23,6 +24,7 @@ struct rabbit_retries {
     const struct options *o;
     const struct foreign_broker *broker;
     uint64_t read_ms;
+    uint64_t blank_ms;            /* Since when the nodes have shown no plugins, or 0. */
     const char *doubt;            /* The reason why `permissions` may be incomplete, or NULL. */
     struct json_node permissions; /* Has a child for each element of `users`. */
     struct user *users;
@@ -48,7 +50,7 @@ forget(struct rabbit_retries *r)
     }
     mem_free(r->users);
     json_tree_fini(&r->permissions);
-    *r = (struct rabbit_retries){.o = r->o, .broker = r->broker};
+    *r = (struct rabbit_retries){.o = r->o, .broker = r->broker, .blank_ms = r->blank_ms};
 }
 
 void
@@ -80,9 +82,12 @@ examine_plugins(struct rabbit_retries *r)
             if (slice_begins_with(slice_from_text(plugins->children[k].text), LOGIN_PLUGINS))
                 r->doubt = "RabbitMQ does not list the users of its plugin for OAuth, LDAP or HTTP";
     }
+    json_tree_fini(&nodes);
+    r->blank_ms = code == CTL_DONE && !has_list ? r->blank_ms ?: now_monotonic_ms() : 0;
+    if (r->blank_ms != 0 && now_monotonic_ms() < r->blank_ms + STARTING_MS)
+        return ctl_fail(r->o, CTL_UNREACHABLE, "it does not show its plugins yet");
     if (!has_list)
         r->doubt = "RabbitMQ does not show whether it has users from OAuth or LDAP";
-    json_tree_fini(&nodes);
     return code == CTL_UNREACHABLE ? code : CTL_DONE;
 }
 
@@ -95,7 +100,7 @@ read_if_due(struct rabbit_retries *r)
     forget(r);
     enum ctl_exit code =
         rabbit_tree_read(r->o, r->broker, "/api/vhosts/%s/permissions", &r->permissions);
-    if (code == CTL_DONE)
+    if (code == CTL_DONE && !r->o->is_forced)
         code = examine_plugins(r);
     if (code != CTL_DONE && code != CTL_DENIED && code != CTL_NOT_FOUND)
         return code;
