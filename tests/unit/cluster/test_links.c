@@ -174,9 +174,14 @@ START_TEST(frames_of_all_sizes_arrive_in_order_and_intact)
     ck_assert(rig_start_all(&rig));
     rig.nodes[2].frame_cb = check_frame;
     rig.nodes[2].ctx = &s;
-    for (size_t i = 0; i < s.count; i++)
+    /* Both ends share the loop. If it stood still for all large frames, a slow machine would reach the
+     * link's timeouts. */
+    for (size_t i = 0, count = s.count; i < count; i++) {
         send_numbered(rig.nodes[1].cluster, i, sizes[i]);
-    ck_assert(rig_run(&rig, 20000, has_all, &s));
+        s.count = i + 1;
+        if (sizes[i] > 1 << 20 || s.count == count)
+            ck_assert(rig_run(&rig, 20000, has_all, &s));
+    }
     ck_assert_uint_eq(rig.nodes[3].frames, 0);
 }
 END_TEST
