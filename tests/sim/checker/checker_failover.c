@@ -12,6 +12,7 @@
  *                    close no connection, which stays-connected checks.
  *   fenced           A leader that was paused or isolated sends nothing until it has
  *                    confirmed its quorum. */
+#include "raft/internal.h"
 #include "tests/sim/client/client.h"
 #include "tests/sim/outputs.h"
 
@@ -184,6 +185,21 @@ is_requested(const struct sim *s, const struct sim_conn *c, enum end_reason reas
            client->producer.has_abandoned_login;
 }
 
+/* Returns true if the connection's node or its leader knows that the node has lost its vote. A standby closes its
+ * clients, and no leader waits for them (W8 in gateway/gateway.h). */
+static bool
+is_on_standby(const struct sim *s, const struct sim_conn *c)
+{
+    for (uint32_t i = 1; i <= s->node_count; i++) {
+        const struct raft_server *server =
+            s->nodes[i].replica != NULL ? rlog_server(replica_rlog(s->nodes[i].replica), c->node)
+                                        : NULL;
+        if (server != NULL && server->role != RAFT_VOTER && (i == c->node || i == c->leader))
+            return true;
+    }
+    return false;
+}
+
 void
 failover_closed_by_leader(struct sim *s, const struct sim_conn *c, enum end_reason reason)
 {
@@ -199,7 +215,7 @@ failover_closed_by_leader(struct sim *s, const struct sim_conn *c, enum end_reas
     /* The previous leader may have failed before it could report the real reason. */
     if (is_attached && (is_requested(s, c, END_OPERATOR) || is_requested(s, c, END_TAKEN_OVER)))
         return;
-    if (c->has_hung)
+    if (c->has_hung || is_on_standby(s, c))
         return;
     if (is_attached && client->kind == CLIENT_COPY_SUBSCRIBER && s->epochs[c->epoch].has_copied)
         return;
@@ -232,6 +248,8 @@ failover_closed_by_node(struct sim *s, const struct sim_conn *c)
 {
     struct sim_node *n = &s->nodes[c->node];
     s->counts.closed++;
+    if (is_on_standby(s, c))
+        return;
     if (n->is_reported_gone || s->now_us + 1000 >= n->unfenced_us + FAILOVER_WAIT_US)
         return;
     if (n->is_recovering && s->clients[c->client].link.is_declarer &&
