@@ -459,6 +459,7 @@ see_settlement(struct copy *c, const struct observation *o)
     c->snooze_ms = o->delay_ms;
     c->holds_queue = o->holds_queue && model.has_trash; /* Version 1 ignores a hold. */
     c->is_unordered |= line_has(model.line, "elsewhere");
+    c->queue->has_had_exclusion |= line_has(model.line, "elsewhere");
     if (o->settlement != SETTLE_EXTEND)
         return;
     uint64_t end_ms = o->at_ms + o->delay_ms;
@@ -875,6 +876,8 @@ see_ack(struct copy *c, const struct observation *o)
         c->queue->presettled += !has_ended;
         return;
     }
+    if (c->state == WAITING)
+        turn_take(c);
     c->unseen += is_presettled && c->state == WAITING; /* It may have gone either way. */
     c->assignment = c->state == WAITING ? ++model.assignments : c->assignment;
     REQUIRE(HAS_SENT(c, SETTLE_ACK), "Excused", "message %u of %s was acknowledged by nobody",
@@ -977,8 +980,6 @@ see_departure(struct copy *c, const struct observation *o)
 {
     const struct object *q = c->queue;
     bool is_excused = true;
-    if (o->removal == LEFT_ACKED && c->state == WAITING)
-        turn_take(c);
     if (o->removal == LEFT_DELETED)
         withdrawn_add(c);
     if (o->removal == LEFT_ACKED)

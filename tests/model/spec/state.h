@@ -292,6 +292,7 @@ struct object {
     struct task tasks[TASK_TYPES];
     struct dedup_id dedup_ids[DEDUP_MAX];
     bool has_changed_dedup_scope, has_used_keys, has_had_selector, has_had_groups;
+    bool has_had_exclusion; /* A link has returned a message with undeliverable-here. */
     /* The last delivery of each key, or zero. */
     struct turn {
         unsigned number;

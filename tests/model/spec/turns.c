@@ -54,15 +54,28 @@ has_waited_longer(const struct copy *other, const struct copy *c)
            (other->content.m->key == '\0' || turn_of(other)->number < last->number);
 }
 
-/* The order between keys is approximate on disk, unless the script leaves time for the reads. A key
- * also loses its place when it has no message, so a later message that a topic has had for longer can go first. */
+/* A key loses its place when it has no message. Returns true if c is the first message of its key
+ * since the last turn, and comes from a lag in which it was already due by then. */
+static bool
+reopens_key(const struct copy *c)
+{
+    uint64_t turn_ms = turn_of(c)->at_ms;
+    EACH_COPY (other, c->queue)
+        if (other->state == WAITING && other->content.m->key == c->content.m->key &&
+            other->since_ms < turn_ms)
+            return false;
+    return c->entry != NULL && c->attempts_max == 0 && c->due_ms <= turn_ms;
+}
+
+/* The order between keys is approximate on disk, unless the script leaves time for the reads. */
 void
 turn_check(const struct copy *c)
 {
     const struct object *q = c->queue;
     if (!takes_turns(q) || c->content.m->key == '\0' || c->is_unordered || !model.has_exact_turns ||
-        q->has_had_selector || (q->settings[KEY_MODE] == AUTO && q->has_had_groups) ||
-        q->settings[KEY_RATE] != UNLIMITED || c->ready_ms < c->since_ms ||
+        q->has_had_selector || q->has_had_exclusion ||
+        (q->settings[KEY_MODE] == AUTO && q->has_had_groups) ||
+        q->settings[KEY_RATE] != UNLIMITED || reopens_key(c) ||
         model.now_ms < withdrawn_end_of(q, false))
         return;
     EACH_COPY (other, q)
