@@ -361,6 +361,7 @@ move(struct broker *b, struct message *m, struct queue *to, struct step *step)
         delay_message_waits(b, leader_queue_use(to), m);
     if (stays_dead && !is_merged)
         forward_soon(b, m);
+    leader_queue_use(to)->used_ms = b->clock.time_ms; /* m can leave before the periodic check. */
     lifetime_note_use(b, leader_queue_use(to));
     dispatch_soon(b, leader_queue_use(to));
 }
