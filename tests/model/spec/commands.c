@@ -445,6 +445,8 @@ commands_begin(const struct line *l)
         if (model.result->status == RESULT_DONE)
             require_permission(q, MAY_MANAGE);
         mark_dead(l, q, TO_REDRIVE);
+        if (task != NULL)
+            q->tasks[DO_REDRIVE].started_ms = UNLIMITED;
         q->tasks[DO_REDRIVE].is_running |= task != NULL;
         q->tasks[DO_REDRIVE].is_answer |= task != NULL && is_answer(l);
     } else if (line_is(l, "move") || line_is(l, "msg move")) {
@@ -536,6 +538,7 @@ commands_end(const struct line *l)
         (void)end_redrive(queue_of(l));
     EACH_OBJECT (q) {
         q->tasks[DO_MOVE].started_ms = MIN_OF(q->tasks[DO_MOVE].started_ms, model.now_ms);
+        q->tasks[DO_REDRIVE].started_ms = MIN_OF(q->tasks[DO_REDRIVE].started_ms, model.now_ms);
         if (line_is(l, "migrate") && model.result->status == RESULT_DONE &&
             q->settings[ON_OVERFLOW] == DROP_HEAD)
             keep_surplus(q);

@@ -188,6 +188,8 @@ change_settings(struct object *o, const struct line *l)
         o->settings[MAX_DELIVERIES] = has_limit ? strtoull(strchr(text, ':') + 1, NULL, 10) : AUTO;
         o->settings[EXHAUST_ON] = has_limit ? ON_DELIVERY : OTHER_WORD;
     }
+    if ((text = line_text(l, "RedriveAllowPolicy")) != NULL)
+        o->allowed_source = object_named(text);
     o->ttl_set_ms = line_has(l, "message-ttl-ms") ? model.now_ms : o->ttl_set_ms;
     o->earlier_ttl_count = line_has(l, "message-ttl-ms") ? 0 : o->earlier_ttl_count;
     if (line_has(l, "on-overflow"))

@@ -126,11 +126,11 @@ deleted_keep_sent(const struct content *c,
 /* --- Restores --- */
 
 bool
-deleted_take_lag(struct archived *a, const struct object *q)
+deleted_take_lag(struct archived *a, const struct object *q, bool may_be_replay)
 {
     if (q->tasks[DO_RESTORE].other != q || (!(a->trashed & q->bit) && (a->received & q->bit)))
         return false;
-    a->trashed &= ~q->bit;
+    a->trashed &= may_be_replay ? UINT32_MAX : ~q->bit;
     a->promised &= ~q->bit;
     a->received |= q->bit;
     return true;

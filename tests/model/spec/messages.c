@@ -880,8 +880,10 @@ see_ack(struct copy *c, const struct observation *o)
         turn_take(c);
     c->unseen += is_presettled && c->state == WAITING; /* It may have gone either way. */
     c->assignment = c->state == WAITING ? ++model.assignments : c->assignment;
-    REQUIRE(HAS_SENT(c, SETTLE_ACK), "Excused", "message %u of %s was acknowledged by nobody",
-            SERIAL(c), c->queue->name);
+    /* An ack from before a restore applies to a new delivery that is on its way to the same client. */
+    bool has_old_ack = c->unseen > 0 && c->old_ack_ms != 0 && c->old_ack_ms >= model.line_ms;
+    REQUIRE(HAS_SENT(c, SETTLE_ACK) || has_old_ack, "Excused",
+            "message %u of %s was acknowledged by nobody", SERIAL(c), c->queue->name);
     if (line_number(l, "ack", 0) != SERIAL(c) || c->holder != l->client)
         return;
     /* Outside a transaction, only a publish that closes its AMQP 0-9-1 channel stops the ack. */
@@ -1086,7 +1088,12 @@ find_copy(const struct object *q, const struct observation *o)
          c != NULL && o->type == SAW_DELIVERY && (found == NULL || found->unseen == 0); c = c->next)
         if (c->id == o->id && c->queue == q && is_on_its_way(c, o->client))
             found = c;
-    return found != NULL && is_for_other_copy(found, o) ? NULL : found;
+    if (found == NULL || !is_for_other_copy(found, o))
+        return found;
+    if (o->type == SAW_SETTLEMENT && o->settlement == SETTLE_ACK && found->cause == MOVED &&
+        found->moved_from == NULL && model.consumers[o->client].queue == q)
+        found->old_ack_ms = model.now_ms;
+    return NULL;
 }
 
 void

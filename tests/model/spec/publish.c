@@ -454,7 +454,7 @@ take_replayed(struct object *q, const struct observation *o)
     struct task *replay = &q->tasks[DO_REPLAY];
     EACH_ARCHIVED (a) {
         bool is_of_replay = replay->is_running && a->topic == replay->other;
-        if (!is_source_of(a, o) || (!deleted_take_lag(a, q) && !is_of_replay))
+        if (!is_source_of(a, o) || (!deleted_take_lag(a, q, is_of_replay) && !is_of_replay))
             continue;
         struct copy *c = malloc(sizeof *c);
         *c = copy_of_archived(a, q);

@@ -196,6 +196,7 @@ struct copy {
     uint64_t snooze_ms;       /* The delay that its consumer has asked for, or NEVER. */
     unsigned settlements;     /* One bit for each enum settlement that a client has sent. */
     bool has_last_ack;        /* The last ack with its id was for this copy, and not for another. */
+    uint64_t old_ack_ms;      /* When its queue's consumer has acked it with an older tag, or 0. */
     bool was_taken_from[CLIENT_MAX]; /* The clients whose last delivery of it has ended. */
     struct observation late; /* The last WebSocket settlement of an overdue or ended delivery. */
     bool is_for_active;      /* It was assigned while the queue had dispatch=single-active. */
@@ -224,7 +225,7 @@ struct task {
         *other;          /* The target of a move or return, or the source of a replay or restore. */
     uint64_t count;      /* The messages that a replay or move has passed on. */
     uint64_t count_min;  /* The messages that a replay must deliver. */
-    uint64_t started_ms; /* The end of the line that has started a move, or UNLIMITED until then. */
+    uint64_t started_ms; /* The end of the line that has started a move or redrive, or UNLIMITED. */
     uint64_t count_max;  /* The --count of a move or return, or 0. */
     char filter[2 * NAME_BYTES]; /* The --filter of a move or return, or empty. */
     unsigned serial;             /* The only message that a return selects, or 0. */
@@ -250,6 +251,7 @@ struct object {
 
     struct object *owner; /* For NAME.dlq, the dedicated queue NAME. */
     struct object *dead_letter_queue;
+    const struct object *allowed_source; /* The only one in its RedriveAllowPolicy, or NULL. */
     bool has_lost_destination;
     const struct object *lost_destination; /* The dead-letter queue that it has lost. */
     bool stops_ttl;                        /* The times to live of its messages do not run. */
@@ -708,8 +710,9 @@ unsigned deleted_keep_sent(const struct content *c,
                            const struct object *target,
                            uint32_t visited,
                            bool is_certain);
-/* Returns true if the running restore of q may copy the entry, which it then may not do again. */
-bool deleted_take_lag(struct archived *a, const struct object *q);
+/* Returns true if the running restore of q may copy the entry. It then may not do so again, unless the
+ * copy may be that of a replay. */
+bool deleted_take_lag(struct archived *a, const struct object *q, bool may_be_replay);
 void deleted_see_restore_end(const struct object *q, const struct observation *o);
 
 /* --- progress.c --- */

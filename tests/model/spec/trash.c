@@ -201,6 +201,17 @@ is_restored_to(const struct copy *c, const struct object *to)
            (to == c->queue && to->owner != NULL && to->owner->tasks[DO_RESTORE].other == to->owner);
 }
 
+/* A dead letter that is restored to another queue counts as having died there instead. */
+static void
+move_death(struct copy *restored, const struct copy *c)
+{
+    if (c->death != DIED_EXHAUSTED && c->death != DIED_EXPIRED && c->death != DIED_DROPPED)
+        return;
+    const uint32_t earlier = c->content.died_in & ~(c->is_forwarded ? c->queue->bit : 0);
+    restored->is_forwarded = !(earlier & restored->queue->bit);
+    restored->content.died_in = earlier | restored->queue->bit;
+}
+
 /* A dead letter returns as a dead letter, with a new retention period. */
 static void
 restore_dead(const struct copy *c, struct object *to)
@@ -214,6 +225,16 @@ restore_dead(const struct copy *c, struct object *to)
     restored->is_forwarded = c->is_forwarded;
     restored->is_expiration_stopped = c->is_expiration_stopped;
     restored->marks = commands_mark_dead_letter(to);
+    if (to != c->queue)
+        move_death(restored, c);
+}
+
+/* Returns true if a running redrive of its source has started after c entered the dead-letter queue. */
+static bool
+precedes_redrive(const struct copy *c)
+{
+    const struct task *redrive = &c->source->tasks[DO_REDRIVE];
+    return redrive->is_running && !redrive->is_answer && c->entered_ms <= redrive->started_ms;
 }
 
 static void
@@ -233,6 +254,7 @@ restore(const struct trashed *t, struct object *to)
     restored->is_expiration_stopped = to == c->queue && c->is_expiration_stopped;
     restored->due_ms = c->state == DEAD ? 0 : c->ready_ms;
     restored->goes_first = undo_must_wait(to);
+    restored->marks = restored->source != NULL && precedes_redrive(c) ? TO_REDRIVE : 0;
 }
 
 static bool
@@ -257,6 +279,15 @@ find_kept(const struct observation *o)
     return found;
 }
 
+/* Of two merged copies in one bin, the one that stays may be the one that no restore has to take. */
+static void
+merge_promises(const struct trashed *t)
+{
+    for (struct trashed *twin = kept; twin != NULL; twin = twin->next)
+        if (twin->bin == t->bin && twin->copy.first_id == t->copy.first_id)
+            twin->promised &= t->promised;
+}
+
 static void
 see_exit(const struct observation *o)
 {
@@ -267,6 +298,8 @@ see_exit(const struct observation *o)
         restore(t, object_named(o->target));
     else if (o->removal != LEFT_MERGED || !may_merge(&t->copy))
         check_loss(t);
+    else
+        merge_promises(t);
     free(t);
 }
 

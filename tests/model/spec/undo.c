@@ -128,6 +128,7 @@ without_history(const struct object *old)
         .is_paused = old->is_paused,
         .creator = old->creator != NULL && old->creator->exists ? old->creator : NULL,
         .dead_letter_queue = old->dead_letter_queue,
+        .allowed_source = old->allowed_source,
         .stops_ttl = old->stops_ttl,
         .exchange = old->exchange,
         .target_creator = old->target_creator,
@@ -159,7 +160,8 @@ undo_create(struct object *o)
     restore_bindings(d);
     restore_schedules(d);
     EACH_OBJECT (q) /* A source that has got another setting since keeps that. */
-        if ((d->sources & q->bit) && q->has_lost_destination && q->lost_destination == o) {
+        if ((d->sources & q->bit) && q->has_lost_destination && q->lost_destination == o &&
+            (o->allowed_source == NULL || o->allowed_source == q)) {
             q->dead_letter_queue = o;
             q->has_lost_destination = false;
         }
