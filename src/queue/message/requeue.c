@@ -204,10 +204,8 @@ may_block(const struct message *earlier, const struct message *m)
     return earlier->fields.durability > 0 || m->fields.durability == 0;
 }
 
-/* Returns true if m is leased, and an earlier message with the same ordered key has failed or
- * is not yet deleted. */
-static bool
-is_blocked(const struct message *m)
+bool
+message_is_blocked(const struct message *m)
 {
     if (m->state != MESSAGE_LEASED || !keys_keep_order(m->queue))
         return false;
@@ -250,7 +248,7 @@ void
 message_requeue(struct state *s, struct message *m, struct requeue *how)
 {
     assert(m->state == MESSAGE_UNACKED || m->state == MESSAGE_LEASED);
-    bool was_blocked = !how->is_unseen && is_blocked(m);
+    bool was_blocked = !how->is_unseen && message_is_blocked(m);
     bool counts = !how->is_unseen && !was_blocked;
     if (counts && how->counts_cb != NULL)
         how->counts_cb(how->ctx, m, how->kind);

@@ -33,6 +33,10 @@ uint64_t queue_max_back_off_secs(const struct queue *q);
  * result is the same on all nodes, and paging does not affect it. */
 bool message_lacks_dead_space(const struct message *m);
 
+/* Returns true if m is leased, and an earlier message with the same ordered key has failed or
+ * is not yet deleted. The delivery of m then uses no attempt, and must not be excused as well. */
+bool message_is_blocked(const struct message *m);
+
 /* Returns how a ledger counts a message that is deleted instead of becoming such a dead letter. */
 enum removal_reason removal_of_death(enum dead_reason reason);
 

@@ -22,6 +22,7 @@
 #include "queue/message/ledger.h"
 #include "queue/message/message_history.h"
 #include "queue/message/outcomes.h"
+#include "queue/message/requeue.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -386,7 +387,8 @@ end_lease(struct broker *b, struct message *m)
         return ST_TIMEOUT;
     batch_pin(b);
     audit_message(b, m->queue, EVENT_PROMOTE, &m->id);
-    (void)requeue_at_position(b, m, RETURN_EXCUSED, MSG_HISTORY_CLOSED);
+    (void)requeue_at_position(b, m, message_is_blocked(m) ? RETURN_INTERRUPTED : RETURN_EXCUSED,
+                              MSG_HISTORY_CLOSED);
     batch_unpin(b);
     return ST_OK;
 }
