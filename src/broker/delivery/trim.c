@@ -169,13 +169,20 @@ has_waiting_consumer(const struct broker *b, const struct leader_queue *lq)
            (may_page_in || waiting_ready(lq->queue, b->clock.time_ms) != NULL);
 }
 
+/* A snoozed message becomes ready just as its hold ends, and either timer can run first. */
+static bool
+is_unthrottled(const struct broker *b, const struct leader_queue *lq)
+{
+    return throttle_allows(lq) || throttle_wait_ms(b, lq) == 0;
+}
+
 /* Returns true if messages of size_bytes must stay for a consumer that is about to take them. They
  * may use as much memory as if they were in flight. */
 static bool
 awaits_consumer(const struct broker *b, const struct leader_queue *lq, uint64_t size_bytes)
 {
     return (has_reading_consumer(b, lq) || has_waiting_consumer(b, lq)) &&
-           queue_delivers(lq->queue) && throttle_allows(lq) && !memory_is_short(b) &&
+           queue_delivers(lq->queue) && is_unthrottled(b, lq) && !memory_is_short(b) &&
            size_bytes <= memory_queue_max_bytes(b, lq->queue) / 2;
 }
 
