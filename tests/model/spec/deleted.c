@@ -95,6 +95,16 @@ names_queue(const struct content *c, const struct object *target, const struct o
            (target == q || strcmp(c->m->cc, q->name) == 0 || strcmp(c->m->bcc, q->name) == 0);
 }
 
+/* SNS can subscribe a queue after its deletion. */
+static bool
+is_subscribed_since(const struct object *topic, const struct object *q)
+{
+    EACH_IN (b, model.bindings)
+        if (b->from == topic && b->to == q && !q->exists && topic->name[0] == 't')
+            return true;
+    return false;
+}
+
 unsigned
 deleted_keep_sent(const struct content *c,
                   const struct object *target,
@@ -108,7 +118,7 @@ deleted_keep_sent(const struct content *c,
                                           : (c->m->by == BY_AMQP091 || !is_certain) &&
                                                 names_queue(c, target, b->to);
         /* The exchange may have been created again with another type. */
-        possible |= is_reached ? b->to->bit : 0;
+        possible |= is_reached || is_subscribed_since(target, b->to) ? b->to->bit : 0;
         if (is_reached && route->is_promised && is_certain && has_space() &&
             c->m->by != BY_AMQP10 &&
             (b->from == NULL || (b->from == target && binding_selects(b, c, c->m->route))))

@@ -50,7 +50,8 @@ order_return(struct copy *c, unsigned holder, bool has_failed)
     bool is_close =
         by == BY_AMQP091 && line_is(model.line, "close") && model.line->client == holder;
     bool is_quorum = q->settings[MAX_PRIORITY] == QUORUM;
-    bool has_limit = q->settings[MAX_DELIVERIES] < UNLIMITED;
+    bool has_limit = q->settings[MAX_DELIVERIES] < UNLIMITED &&
+                     !(q->settings[EXHAUST_ON] == ON_DELIVERY && q->has_lost_destination);
     bool is_delayed = c->ready_ms > model.now_ms;
     bool is_kept = !is_delayed && (has_failed ? is_amqp && (!is_quorum || has_limit) : is_close);
     if (is_quorum && has_limit) {

@@ -208,6 +208,16 @@ append(struct copy *c)
     *last = c;
 }
 
+/* A link refuses an id, which a replayed or restored message keeps. */
+static bool
+has_refused_twin(const struct copy *c, const struct copy *list)
+{
+    for (const struct copy *twin = list; twin != NULL; twin = twin->next)
+        if (twin->was_refused && twin->id == c->id && twin->queue == c->queue)
+            return true;
+    return false;
+}
+
 static void
 see_arrival(struct object *q, const struct observation *o)
 {
@@ -243,6 +253,8 @@ see_arrival(struct object *q, const struct observation *o)
             "message %u has entered %s in the wrong state", o->serial, q->name);
     undo_check_arrival(c, o);
     c->goes_first = o->goes_first;
+    c->is_unordered |=
+        q->has_had_exclusion && (has_refused_twin(c, q->copies) || has_refused_twin(c, model.gone));
     append(c);
     order_enter(c, c->entry != NULL ? o->ready_ms : MAX_OF(o->ready_ms, model.now_ms));
     if (!o->is_dead)
@@ -458,8 +470,9 @@ see_settlement(struct copy *c, const struct observation *o)
             twin->has_last_ack = twin == c;
     c->snooze_ms = o->delay_ms;
     c->holds_queue = o->holds_queue && model.has_trash; /* Version 1 ignores a hold. */
-    c->is_unordered |= line_has(model.line, "elsewhere");
     c->queue->has_had_exclusion |= line_has(model.line, "elsewhere");
+    c->was_refused |= line_has(model.line, "elsewhere");
+    c->is_unordered |= c->was_refused;
     if (o->settlement != SETTLE_EXTEND)
         return;
     uint64_t end_ms = o->at_ms + o->delay_ms;

@@ -131,13 +131,25 @@ policies_ttl_of(const struct copy *c)
     return q->settings[MESSAGE_TTL];
 }
 
+/* The archive can still have a paused subscription's messages after the model has excused them. */
+static bool
+may_have_paused_lag(const struct object *q)
+{
+    EACH_IN (b, model.bindings)
+        EACH_ARCHIVED (a)
+            if (b->to == q && b->is_paused && a->topic == b->from && (a->allowed & q->bit))
+                return true;
+    return false;
+}
+
 static void
 replace_ttl(struct object *q)
 {
     const uint64_t old_ms = q->settings[MESSAGE_TTL];
     REQUIRE(q->earlier_ttl_count < COUNT_OF(q->earlier_ttls), "Script", "it has too many changes");
     q->earlier_ttls[q->earlier_ttl_count++] = (struct earlier_ttl){model.now_ms, old_ms};
-    if (count_in(q, WAITING) + count_in(q, IN_FLIGHT) + lag_of(q, NULL) == 0)
+    if (count_in(q, WAITING) + count_in(q, IN_FLIGHT) + lag_of(q, NULL) == 0 &&
+        !may_have_paused_lag(q))
         q->earlier_ttl_count = 0;
 }
 

@@ -183,6 +183,7 @@ struct copy {
     uint64_t priority, first_place, last_place;
     unsigned assignment; /* The number of its last assignment, among all of the run. */
     bool is_unordered;   /* The model does not know when it is its turn. */
+    bool was_refused;    /* A link has returned it with undeliverable-here. */
 
     unsigned holder;        /* The client that has it in flight, or 0. */
     unsigned unseen;        /* Its assignments that have not reached a client yet. */

@@ -65,8 +65,11 @@ trash_owe(const struct copy *c, unsigned causes)
 {
     if (expects_drops(c->queue))
         causes &= ~RULE_CAUSES;
-    if (!model.has_trash || c->content.is_volatile || is_disposable(c->queue) ||
-        (causes & ~BIT_OF(BIN_NONE)) == 0)
+    /* An exclusive queue that a migration has restored belongs to no connection. */
+    bool may_be_ordinary = c->queue->has_lost_owner && model.is_restored;
+    causes |= may_be_ordinary ? BIT_OF(BIN_NONE) : 0;
+    if (!model.has_trash || c->content.is_volatile ||
+        (is_disposable(c->queue) && !may_be_ordinary) || (causes & ~BIT_OF(BIN_NONE)) == 0)
         return;
     struct trashed *t = calloc(1, sizeof *t);
     *t = (struct trashed){.copy = *c, .causes = causes};
@@ -223,6 +226,11 @@ restore_dead(const struct copy *c, struct object *to)
     restored->since_ms = restored->due_ms = model.now_ms;
     restored->death = c->death;
     restored->is_forwarded = c->is_forwarded;
+    if (to != c->queue && c->death != DIED_REJECTED) { /* It now counts as having died in `to`. */
+        uint32_t earlier = c->content.died_in & ~(c->is_forwarded ? c->queue->bit : 0);
+        restored->is_forwarded = c->death != DIED_BY_OPERATOR && !(earlier & to->bit);
+        restored->content.died_in = earlier | to->bit;
+    }
     restored->is_expiration_stopped = c->is_expiration_stopped;
     restored->marks = commands_mark_dead_letter(to);
     if (to != c->queue)

@@ -17,6 +17,7 @@ static struct withdrawn {
     uint64_t assigned_ms, delivered_ms;
     uint64_t certain_ms, possible_ms;
     uint64_t lost_ms; /* The time at which its holder's connection has ended, or 0. */
+    uint64_t leap_ms; /* The first observation after its latest end, if in a `wait`, or 0. */
 } withdrawn[SERIAL_MAX];
 static unsigned withdrawn_count;
 
@@ -153,6 +154,9 @@ withdrawn_observe(const struct observation *o)
     {
         if (w->queue == NULL)
             continue;
+        if (w->leap_ms == 0 && model.now_ms >= latest_end_of(w) && line_is(model.line, "wait") &&
+            latest_end_of(w) > model.request_ms)
+            w->leap_ms = model.now_ms;
         bool is_own =
             o->id == w->copy->id && o->queue[0] != '\0' && object_named(o->queue) == w->queue;
         if (o->type == SAW_DELETION && object_named(o->queue) == w->queue) {
@@ -206,11 +210,13 @@ withdrawn_check_delivery(const struct copy *c)
     return of_key;
 }
 
+/* After a leap in time, other timers can run before the one that ends the job. */
 bool
 withdrawn_may_block(const struct copy *c, bool by_key)
 {
     EACH_WITHDRAWN(w, c->queue)
-    if (model.now_ms < latest_end_of(w) && (has_job_id_of(w, c) || (by_key && has_key_of(w, c))))
+    if ((model.now_ms < latest_end_of(w) || model.now_ms == w->leap_ms) &&
+        (has_job_id_of(w, c) || (by_key && has_key_of(w, c))))
         return true;
     return false;
 }
