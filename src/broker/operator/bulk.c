@@ -16,6 +16,7 @@
 
 #include "broker/backlog/delay.h"
 #include "broker/backlog/page_records.h"
+#include "broker/backlog/pager.h"
 #include "broker/broker.h"
 #include "broker/core/audit.h"
 #include "broker/core/dead_letters.h"
@@ -82,6 +83,7 @@ struct search {
     struct bulk_result *result;
     uint64_t max;
     uint32_t examined;
+    struct uuid last_examined;
     bool is_dry;
     struct broker *b;
     bool has_budget; /* True if `budget` limits the scan. */
@@ -123,8 +125,11 @@ add_match_cb(void *ctx, struct message *m)
     if (found->fields.is_redrive && !search->is_dry && found->count > 0 &&
         uuid_compare(&m->id, &found->fields.last) == 0)
         return SCAN_PAGE_IN;
-    if ((search->is_dry ? search->examined : search->result->count) == LIMIT_BULK_MESSAGES ||
-        search->result->count == search->max ||
+    /* The next step of a dry run begins after the last id, so this one takes all of its copies. */
+    bool is_full = search->is_dry ? search->examined >= LIMIT_BULK_MESSAGES &&
+                                        uuid_compare(&m->id, &search->last_examined) != 0
+                                  : search->result->count == LIMIT_BULK_MESSAGES;
+    if (is_full || search->result->count == search->max ||
         (search->has_budget && !match_budget_admits(&search->budget, m)))
         return SCAN_STOP;
     bool is_match = bulk_matches(&found->fields, m) && leader_selects(search->b, found, m);
@@ -164,6 +169,7 @@ add_match_cb(void *ctx, struct message *m)
         }
     }
     search->examined++;
+    search->last_examined = m->id;
     if (!is_match)
         return SCAN_CONTINUE;
     search->result->count++;
@@ -472,6 +478,7 @@ run_step(struct broker *b,
         found[IN_DLQ] = found[IN_QUEUE];
         found[IN_DLQ].lq = leader_queue_use(range->queue);
         found[IN_DLQ].source = q;
+        found[IN_DLQ].fields.removal = (uint8_t)removal_of(range->queue, bulk);
         found[IN_DLQ].fields.states =
             BULK_STATE_WAITING | (bulk->operation == BULK_REDRIVE ? 0 : BULK_STATE_IN_FLIGHT);
     }
@@ -553,6 +560,21 @@ skip_lags(struct broker *b, const struct queue *q, const struct as_of *as_of)
         audit_skip(b, q, skipped);
 }
 
+/* Returns true if the pager is about to page out a bin. The messages that a purge has paged in use
+ * memory there until then, so its previous step may have left none for the next. */
+static bool
+trash_will_free_memory(const struct broker *b)
+{
+    if (!page_out_is_possible(b))
+        return false;
+    BIN_FOREACH (bin, b->state)
+        if (queue_resident_bytes(bin) > 0 &&
+            queue_resident_bytes(bin) >
+                pager_min_bytes(b, bin) + leader_queue_use(bin)->pager.floor_bytes)
+            return true;
+    return false;
+}
+
 enum status
 bulk_execute(struct broker *b,
              struct leader_queue *lq,
@@ -574,13 +596,17 @@ bulk_execute(struct broker *b,
         result.last = *bulk->only;
     else if (!bulk->has_last)
         result.last = as_of_last_id(bulk->as_of, &range);
-    if (!is_dry && removal_of(lq->queue, bulk) == REMOVED_PURGED &&
+    /* The trash takes nothing from a temporary queue, but does from its dead-letter queue. */
+    const struct queue *kept = queue_is_disposable(lq->queue) ? range.queue : lq->queue;
+    if (!is_dry && removal_of(kept, bulk) == REMOVED_PURGED &&
         lq->queue->counts.durable + range.queue->counts.durable + queue_lag(b->state, lq->queue) >
             0)
-        trash_prepare(b, lq->queue, TRASH_PURGED);
+        trash_prepare(b, kept, TRASH_PURGED);
     if (lq->queue->subscription_count > 0 && !is_dry && begins_complete_purge(bulk))
         purge_bins_close_after_lag(b, lq->queue);
     enum status status = run_step(b, &range, bulk, is_dry, &result);
+    if (status == ST_NOMEM && bulk->operation == BULK_PURGE && trash_will_free_memory(b))
+        return ST_AGAIN;
     if (status != ST_OK)
         return status;
     count_lag(b, lq->queue, bulk, &result);

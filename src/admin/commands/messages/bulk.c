@@ -26,6 +26,7 @@
 #include "protocol/content/description.h"
 #include "queue/message/bulk.h"
 #include "queue/message/message_history.h"
+#include "queue/trash/trash.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -500,7 +501,12 @@ command_bulk(struct command *command, enum bulk_operation operation, uint8_t sta
                        "or cancel it with 'task cancel'");
         return;
     }
-    context->removal = command_plan_removal(command, q, is_final ? TRASH_FINAL : TRASH_PURGED);
+    /* The dead letters that have left a temporary queue enter the trash like any others. */
+    const struct queue *dlq = queue_dead_target(command_state(command), q);
+    bool has_left =
+        states == BULK_STATE_DEAD && dlq != NULL && queue_is_disposable(q) && q->counts.dead == 0;
+    context->removal =
+        command_plan_removal(command, has_left ? dlq : q, is_final ? TRASH_FINAL : TRASH_PURGED);
     if (is_final && operation == BULK_PURGE && context->is_all)
         context->in_trash = (struct bin_search){bins_of_purge(command_state(command), q, states),
                                                 context->bulk, .done_cb = reply_cb};
