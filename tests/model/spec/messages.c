@@ -941,7 +941,7 @@ count_deletion(const struct copy *c)
 {
     /* commands_end() checks the deletions of a client's purge that has not succeeded. */
     bool has_run = model.result->status == RESULT_DONE || line_is(model.line, "purge");
-    bool by_line = (c->marks & TO_DELETE) ||
+    bool by_line = (c->marks & TO_DELETE) || publish_replaces(c) ||
                    (has_run && !line_has(model.line, "--dry-run") && commands_delete(c));
     bool is_restarted = model.leader_ms >= c->queue->purged_ms;
     bool by_earlier = c->state != DEAD && may_be_purging(c->queue) &&

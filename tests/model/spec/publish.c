@@ -278,9 +278,11 @@ is_unroutable_drop(const struct copy *c, bool is_certain)
     if (c->state != DEAD || (c->death != DIED_EXPIRED && c->death != DIED_DROPPED) ||
         q->exchange == NULL || strcmp(q->effective.text[KEY_STRATEGY], "at-least-once") == 0)
         return false;
+    /* The source of a migration still forwards its dead letters until the queue is closed. */
+    bool is_at_source = line_is(model.line, "migrate") && model.switch_ms < model.line_ms;
     /* A migration first ends the consumers, and what they return can exceed a length limit. */
     bool was_displaced = line_is(model.line, "migrate") && c->since_ms >= model.line_ms;
-    if (is_certain ? model.has_migrated : c->has_migrated && !was_displaced)
+    if (is_certain ? model.has_migrated : c->has_migrated && !is_at_source && !was_displaced)
         return false;
     if (!c->is_forwarded) /* It has completed a cycle. */
         return !is_certain;
@@ -691,6 +693,20 @@ publish_begin(const struct line *l)
     /* x-overflow=reject-publish does not tell a publisher without confirms. */
     for (struct copy *c = model.owed; c != NULL && line_has(l, "unconfirmed"); c = c->next)
         c->is_optional |= c->queue->is_declared && c->queue->settings[ON_OVERFLOW] != DROP_HEAD;
+}
+
+bool
+publish_replaces(const struct copy *c)
+{
+    const struct line *l = model.line;
+    if (!line_is(l, "publish") || c != pending_job(object_named(l->words[1]), c->content.job))
+        return false;
+    for (unsigned i = 0; i < line_number(l, "count", 1); i++) {
+        const struct script_message *m = script_message((unsigned)line_number(l, "first", 0) + i);
+        if (is_awaited[m->serial] && m->replaces && m->job == c->content.job)
+            return true;
+    }
+    return false;
 }
 
 /* A deletion changes the route of the messages that an exchange has not accepted yet. They may now go

@@ -5,9 +5,12 @@
 static struct {
     const struct object *queue; /* The queue that was counted, or NULL if the count is outdated. */
     uint64_t start_ms, end_ms;
-    uint64_t left; /* The counted messages that no answer has deleted yet. */
+    uint64_t left;      /* The counted messages that no answer has deleted yet. */
+    unsigned last_copy; /* The number of the last copy that had arrived before its line. */
     bool includes_lag, is_deletion;
 } question;
+
+static unsigned last_copy; /* The same for the current line. */
 
 static bool
 is_deletion(const struct line *l)
@@ -42,6 +45,7 @@ ask(const struct line *l)
                                                                   : line_text(l, "--queue"));
     question.start_ms = model.line_ms;
     question.end_ms = model.now_ms;
+    question.last_copy = last_copy;
     question.is_deletion = is_deletion(l);
     question.left = model.result->counted;
     question.includes_lag =
@@ -77,8 +81,10 @@ question_has_counted(const struct copy *c)
 bool
 question_is_certain_of(const struct copy *c)
 {
+    bool may_be_later =
+        c->state == WAITING && c->queue == question.queue && c->number > question.last_copy;
     return c->is_counted && c->state != IN_FLIGHT && c->since_ms <= question.start_ms &&
-           !(c->content.is_volatile && c->assignment != 0);
+           !may_be_later && !(c->content.is_volatile && c->assignment != 0);
 }
 
 void
@@ -98,6 +104,9 @@ question_end_line(const struct line *l)
 {
     if (l->by == BY_OPERATOR && line_has(l, "ask") && model.result->status == RESULT_DONE)
         ask(l);
+    EACH_OBJECT (q)
+        EACH_COPY (c, q)
+            last_copy = MAX_OF(last_copy, c->number);
     if (!is_answer(l) || !is_purge(l))
         return;
     REQUIRE(model.deleted_min <= question.left, "Honest",

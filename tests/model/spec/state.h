@@ -411,6 +411,7 @@ extern struct model {
     bool has_bin_notes;         /* The format version is at least 3. */
     bool tracks_withdrawn_jobs; /* The format version is at least 3. */
     bool has_withdrawn_job;     /* A job was replaced or cancelled in flight, in any version. */
+    uint64_t switch_ms;         /* The time at which a migration has last reached its target. */
     bool has_migrated;
     bool is_restored; /* A migration has made new copies, which earlier handles do not name. */
 } model;
@@ -534,6 +535,8 @@ void excuse_missed_messages(void);
 /* Returns the number of messages that topics owe q. `topic` may be NULL. */
 unsigned lag_of(const struct object *q, const struct object *topic);
 void publish_begin(const struct line *l);
+/* Returns true if the current line has yet to store a job that replaces c. */
+bool publish_replaces(const struct copy *c);
 void publish_see_occurrence(struct object *target, const struct observation *o);
 /* Returns true if the last message of s is certainly unfinished, or if it may be. */
 bool is_unfinished(const struct schedule *s, bool is_certain);

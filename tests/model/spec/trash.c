@@ -314,6 +314,8 @@ see_exit(const struct observation *o)
 static void
 see_end(const struct observation *o)
 {
+    if (o->bin == 0)
+        model.switch_ms = model.now_ms;
     for (struct trashed **at = &kept; *at != NULL;) {
         if (o->bin != 0 && (*at)->bin != o->bin) {
             at = &(*at)->next;
