@@ -146,8 +146,8 @@ class Kafka(Broker):
             f"{TOOLS}.ConfigCommand {admin} --alter --entity-type groups --entity-name g "
             "--add-config share.auto.offset.reset=earliest"
         )
-        # The JVMs warm up for four million messages or two minutes.
-        deadline, total, self.rate = time.monotonic() + 120 * scale, 0, 0
+        # The JVMs warm up for four million messages or ten minutes.
+        deadline, total, self.rate = time.monotonic() + 600 * scale, 0, 0
         while total < 4e6 * scale and time.monotonic() < deadline:
             result = self.transfer(min(25 * self.rate or 50000, 1e6) * scale)
             total += result["messages"]
