@@ -56,7 +56,7 @@ test("a task is listed, blocks a second task, survives a restart of all nodes an
 });
 
 test("a command that waits for a task completes despite a failover", async () => {
-  const leader = Number(cluster.run("leader"));
+  const leader = await cluster.waitLeader();
   const other = 1 + (leader % 3);
   const [before, left] = [await messages("demo"), await messages("dlq")];
   const waiting = json(other, "msg", "move", "--queue", "dlq", "--rate", "100");
