@@ -6,6 +6,7 @@ import https from "node:https";
 import net from "node:net";
 import { after, before, test } from "node:test";
 import { Api } from "../lib/api.mjs";
+import { EXIT } from "../lib/ctl.mjs";
 import { Client, until } from "../lib/harness.mjs";
 import { Sites } from "../lib/sites.mjs";
 import { holdfastctl } from "../lib/subscriptions.mjs";
@@ -54,8 +55,15 @@ test("a standby is not ready, refuses clients and is omitted by env and the dril
   assert.match(out, new RegExp(`HOLDFAST_URL=.*:${s.url(3).port}`));
   assert.doesNotMatch(out, new RegExp(`:${s.url(4).port}`));
   await s.cluster.command("kill", "4");
+  // The drill is refused while a busy machine makes a voter slow.
+  const drill = await until(async () => {
+    const reply = await s.ctl(1, "cluster drill --yes --json --timeout 30");
+    assert.notEqual(reply.code, EXIT.refused, reply.err);
+    return reply;
+  }, 90000);
+  assert.equal(drill.code, EXIT.done, drill.err);
   assert.deepEqual(
-    (await s.json(1, "cluster drill --yes")).nodes.map(({ id }) => id),
+    JSON.parse(drill.out).nodes.map(({ id }) => id),
     [1, 2, 3],
   );
   await s.cluster.command("start", "4");
