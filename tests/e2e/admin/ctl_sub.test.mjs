@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { join } from "node:path";
-import { test } from "node:test";
+import { describe, test } from "node:test";
 import { EXIT, ctl, environment, home, onTerminal, program } from "../lib/ctl.mjs";
 import { cluster } from "../lib/ctl_cluster.mjs";
 import { until } from "../lib/harness.mjs";
@@ -79,37 +79,46 @@ test("--reject dead-letters only the messages that were read", async () => {
   assert.equal(cluster.ctl(1, "dlq", "list", "rejected").messages.length, 2);
 });
 
-test("with --count, a reader must start within the timeout, and may then be slow", async () => {
-  fill("late", lines(3, 70000));
-  const waiting = await shell(
-    "(sub late --count 1 --timeout 1 --json; touch ended) | until [ -e ended ]; do sleep 0.1; done",
-  );
-  assert.match(waiting.err, /nothing has read it.* 0 messages were acknowledged/);
-  assert.deepEqual([show("late").messages, show("late").unacknowledged], [3, 0]);
-  const slow = await shell("sub late --count 3 --timeout 1 | (read -r; sleep 2.3; wc -l)");
-  assert.deepEqual([slow, show("late").messages], [{ status: 0, out: "2\n", err: "" }, 0]);
-});
+// --timeout also limits each wait for the node, so it must outlast a short pause. The tests overlap to save time.
+describe("the timeout", { concurrency: true }, () => {
+  const SECS = 4;
 
-test("a program that reads one of three messages and then waits for the exit leaves two", async () => {
-  fill("awaited", lines(3));
-  const { status, err } = await shell("exec 3< <(sub awaited --count 3 --timeout 1); read -r <&3; wait $!");
-  assert.match(err, /nothing has read it.* 1 message was acknowledged/);
-  assert.deepEqual([status, show("awaited").messages, show("awaited").unacknowledged], [EXIT.timeout, 2, 0]);
-});
+  test("with --count, a reader must start within the timeout", async () => {
+    fill("late", lines(3, 70000));
+    const waiting = await shell(
+      `(sub late --count 1 --timeout ${SECS} --json; touch ended) | until [ -e ended ]; do sleep 0.1; done`,
+    );
+    assert.match(waiting.err, /nothing has read it.* 0 messages were acknowledged/);
+    assert.deepEqual([show("late").messages, show("late").unacknowledged], [3, 0]);
+  });
 
-test("a message in a socket stays in the queue after a close, a signal or the timeout", async () => {
-  fill("socket", lines(5));
-  for (const [end, status, ...args] of [
-    [(sub) => sub.reader.destroy(), EXIT.failed],
-    [(sub) => sub.child.kill("SIGTERM"), EXIT.done],
-    [() => {}, EXIT.timeout, "--count", "1", "--timeout", "1"],
-  ]) {
-    const sub = await subToSocket("socket", ...args);
-    end(sub);
-    assert.equal((await sub.ended)[0], status, sub.err);
-    sub.reader.destroy();
-    assert.deepEqual([show("socket").messages, show("socket").unacknowledged], [5, 0]);
-  }
+  test("with --count, a reader that has started may be slow", async () => {
+    fill("slow", lines(3, 70000));
+    const slow = await shell(`sub slow --count 3 --timeout ${SECS} | (read -r; sleep ${2 * SECS}.3; wc -l)`);
+    assert.deepEqual([slow, show("slow").messages], [{ status: 0, out: "2\n", err: "" }, 0]);
+  });
+
+  test("a program that reads one of three messages and then waits for the exit leaves two", async () => {
+    fill("awaited", lines(3));
+    const { status, err } = await shell(`exec 3< <(sub awaited --count 3 --timeout ${SECS}); read -r <&3; wait $!`);
+    assert.match(err, /nothing has read it.* 1 message was acknowledged/);
+    assert.deepEqual([status, show("awaited").messages, show("awaited").unacknowledged], [EXIT.timeout, 2, 0]);
+  });
+
+  test("a message in a socket stays in the queue after a close, a signal or the timeout", async () => {
+    fill("socket", lines(5));
+    for (const [end, status, ...args] of [
+      [(sub) => sub.reader.destroy(), EXIT.failed],
+      [(sub) => sub.child.kill("SIGTERM"), EXIT.done],
+      [() => {}, EXIT.timeout, "--count", "1", "--timeout", `${SECS}`],
+    ]) {
+      const sub = await subToSocket("socket", ...args);
+      end(sub);
+      assert.equal((await sub.ended)[0], status, sub.err);
+      sub.reader.destroy();
+      assert.deepEqual([show("socket").messages, show("socket").unacknowledged], [5, 0]);
+    }
+  });
 });
 
 test("a terminal gets escaped messages, and needs no reader", async () => {
