@@ -220,11 +220,13 @@ test("the advice for dropped messages returns no purged ones, and a restore of b
 test("a restore continues after a failover, and does not take what fails again meanwhile", async () => {
   const ids = await fill("slow", numbered(60));
   await t.json("msg purge slow --yes");
+  await t.json("queue set slow max-messages=30"); // The restore cannot finish before the second purge.
   const { task } = await t.json("trash restore slow --all --rate 20 --no-wait");
   await until(async () => (await t.show("slow")).messages > 0);
   await t.refused(EXIT.refused, /a restore could bring/, "msg purge slow --filter match=5 --yes");
   const { purged } = await t.json("msg purge slow --yes");
   await t.failOver();
+  await t.json("queue set slow max-messages=60");
   assert.equal((await t.json(`task watch ${task}`)).moved, 60);
   assert.deepEqual([await idsOf("slow"), await causesOf("slow")], [ids.slice(purged), [`${purged} purged`]]);
 });
