@@ -167,6 +167,8 @@ async function failover() {
     await caughtUp(s, 1);
     await clients.progress();
     lostMs = Date.now();
+    s.cut();
+    await clients.progress(2); // The rescue needs a confirmed message that the standby lacks.
     await s.loseFirstSite();
     ({ since } = await recover(s));
     clients.ids = [4];
@@ -175,11 +177,11 @@ async function failover() {
   await step("delays, schedules, job ids, deduplication and acks continue", () => checkState(s, clients, state));
   await step("only the last moment is missing", async () => {
     await clients.whilePaused(() => clients.drain("orders", (label) => received.add(label)));
-    const lost = missing().filter(([, at]) => at < lostMs + 100);
-    const oldestMs = lostMs - Math.min(...lost.map(([, at]) => at));
-    assert.ok(lost.length > 0, "nothing was in transit, so the rescue would prove nothing");
+    const lost = missing();
+    const oldestMs = lostMs - Math.min(lostMs, ...lost.map(([, at]) => at));
+    assert.ok(lost.length > 0, "nothing is missing, so the rescue would prove nothing");
     assert.ok(oldestMs < LIMIT_MS, `a message from ${oldestMs} ms before the loss is missing`);
-    return `${lost.length} messages of the last ${oldestMs} ms`;
+    return `${lost.length} messages, from ${oldestMs} ms before the loss on`;
   });
   await step("the rescue from one old disk returns every confirmed message", async () => {
     // A follower may lack the very last entries.
