@@ -8,7 +8,7 @@ import net from "node:net";
 import { test } from "node:test";
 import { closeAll, connect, get, openChannel, publish } from "../../e2e/amqp091/support.mjs";
 import { EXIT } from "../../e2e/lib/ctl.mjs";
-import { until } from "../../e2e/lib/harness.mjs";
+import { sleep, until } from "../../e2e/lib/harness.mjs";
 import { drain, fill, numbers, resultOf, startMigration } from "../../e2e/lib/migration.mjs";
 import { RABBITMQ_API_URL, RABBITMQ_URL, startRabbitMQ } from "../rabbitmq.mjs";
 import { Fixture } from "../support.mjs";
@@ -46,21 +46,27 @@ async function addUser(name, tags, write) {
   return RABBITMQ_URL.replace("//", `//${name}:${name}@`);
 }
 
-/** Starts a relay to RabbitMQ that reports neither messages nor consumers for any queue, as RabbitMQ does for a quorum
- * queue that is slow to answer. Returns its URL. */
+/** Starts a relay to RabbitMQ that reports neither messages nor consumers for any queue after 250 ms, as RabbitMQ does
+ * for a quorum queue that is slow to answer. Returns its URL. */
 async function startSlowCounts(t) {
   const DECLARE_OK = 0x0032000b;
   const server = net.createServer((client) => {
     const broker = net.connect(new URL(RABBITMQ_URL).port, "127.0.0.1");
     let rest = Buffer.alloc(0);
+    let sent = Promise.resolve();
+    async function forward(frame) {
+      if (frame[0] === 1 && frame.readUInt32BE(7) === DECLARE_OK) {
+        frame.fill(0, frame.length - 9, frame.length - 1);
+        await sleep(252);
+      }
+      client.write(frame);
+    }
     client.on("error", () => broker.destroy()).pipe(broker);
-    broker.on("error", () => {}).on("close", () => client.destroy());
+    broker.on("error", () => {}).on("close", () => sent.then(() => client.destroy()));
     broker.on("data", (data) => {
       rest = Buffer.concat([rest, data]);
-      for (let end; rest.length >= 7 && (end = rest.readUInt32BE(3) + 8) <= rest.length; rest = rest.subarray(end)) {
-        if (rest[0] === 1 && rest.readUInt32BE(7) === DECLARE_OK) rest.fill(0, end - 9, end - 1);
-        client.write(rest.subarray(0, end));
-      }
+      for (let end; rest.length >= 7 && (end = rest.readUInt32BE(3) + 8) <= rest.length; rest = rest.subarray(end))
+        sent = sent.then(forward.bind(null, rest.subarray(0, end)));
     });
   });
   t.after(() => server.close());
@@ -68,15 +74,28 @@ async function startSlowCounts(t) {
   return `amqp://guest:guest@127.0.0.1:${server.address().port}`;
 }
 
-/** Starts a relay to the management API that replies with `edit(path, text)`. Returns the arguments for it. */
+/** Starts a relay to the management API that replies with `edit(path, text)`, or with status 404 if that is null.
+ * Returns the arguments for it. */
 async function startEditedApi(t, edit) {
   const server = http.createServer(async ({ url, headers: { authorization } }, response) => {
     const reply = await fetch(RABBITMQ_API_URL + url, { headers: { authorization } });
-    response.writeHead(reply.status).end(edit(url, await reply.text()));
+    const text = edit(url, await reply.text());
+    response.writeHead(text === null ? 404 : reply.status).end(text);
   });
   t.after(() => server.close());
   await once(server.listen(0, "127.0.0.1"), "listening");
   return BROKER.with(2, `http://127.0.0.1:${server.address().port}`);
+}
+
+/** Starts a relay that lacks the status of quorum queues, as RabbitMQ 3.12 does. */
+const startOldApi = (t) => startEditedApi(t, (path, text) => (path.endsWith("/status") ? null : text));
+
+/** Interrupts a run as soon as it reports a queue that does not answer. Returns how it has ended. */
+async function interruptWhenSilent(t, run) {
+  t.after(() => run.child.kill("SIGKILL"));
+  await until(() => run.stderr.includes("does not report its length") || run.child.exitCode !== null, WAIT_MS);
+  run.child.kill("SIGINT");
+  return run.ended;
 }
 
 test("migrate moves messages from RabbitMQ and back", async (t) => {
@@ -343,34 +362,44 @@ test("migrate moves messages from RabbitMQ and back", async (t) => {
     await until(async () => !(await hasExchange()));
   });
 
-  await t.test("the way back does not use up the deliveries of a message in a slow quorum queue", async (t) => {
-    await declare("slow", { ...QUORUM, maxLength: 3 });
-    await fill(rabbit, "slow", numbers(3));
-    await fill(here, "slow", ["x"]);
-    await until(async () => (await (await api("GET", "queues/%2F/slow")).json()).messages === 3, WAIT_MS);
-    const broker = [await startSlowCounts(t), ...BROKER.slice(1)];
-    const run = startMigration(fixture.cluster, ["to", ...broker, "--queue", "slow"]);
-    t.after(() => run.child.kill("SIGKILL"));
-    await until(() => run.stderr.includes("'slow', which is full") || run.child.exitCode !== null, WAIT_MS);
-    run.child.kill("SIGINT");
-    await run.ended;
-    const first = await get(rabbit, "slow");
-    assert.deepEqual([String(first.content), first.fields.redelivered], ["0", false]);
-    assert.deepEqual([await drain(rabbit, "slow"), await drain(here, "slow")], [numbers(3).slice(1), ["x"]]);
+  for (const verb of ["from", "to"])
+    await t.test(`migrate ${verb} drops no message that is at the delivery limit of a slow quorum queue`, async (t) => {
+      const queue = `slow-${verb}`;
+      const waiting = verb === "to" ? ["x"] : [];
+      await here.assertQueue(queue);
+      await rabbit.assertQueue(queue, { arguments: { ...QUORUM.arguments, "x-delivery-limit": 0 }, maxLength: 3 });
+      await fill(rabbit, queue, numbers(3));
+      await fill(here, queue, waiting);
+      const broker = await startEditedApi(t, (_, text) => text.replaceAll(/"messages":\d+/g, '"messages":0'));
+      const run = startMigration(fixture.cluster, [
+        verb,
+        ...broker.with(0, await startSlowCounts(t)),
+        "--queue",
+        queue,
+      ]);
+      assert.notEqual((await interruptWhenSilent(t, run)).status, 0);
+      assert.deepEqual([await drain(rabbit, queue), await drain(here, queue)], [numbers(3), waiting]);
+    });
+
+  await t.test("a quorum queue of an older RabbitMQ moves, and counts as empty afterwards", async (t) => {
+    await declare("older", QUORUM);
+    await fill(rabbit, "older", numbers(3));
+    const run = startMigration(fixture.cluster, ["from", ...(await startOldApi(t)), "--queue", "older"]);
+    assert.equal((await resultOf(run)).moved, 3);
   });
 
-  for (const [queue, isSingle] of [
-    ["silent", false],
-    ["silent-single", true],
-  ])
-    await t.test(`the quorum queue ${queue}, which has no leader, does not count as empty`, async () => {
-      await declare(queue, { arguments: { ...QUORUM.arguments, "x-single-active-consumer": isSingle } });
-      await fill(rabbit, queue, numbers(3));
-      shell(`rabbitmqctl eval "ra:stop_server(quorum_queues, {'%2F_${queue}', node()})."`);
-      assert.equal(await countOf(rabbit, queue), 0);
-      const { status, stdout, stderr } = await start("from", queue).ended;
+  await t.test("a quorum queue that has no leader does not count as empty", async (t) => {
+    await declare("silent", QUORUM);
+    await fill(rabbit, "silent", numbers(3));
+    await until(async () => (await (await api("GET", "queues/%2F/silent")).json()).messages === 3, WAIT_MS);
+    shell(`rabbitmqctl eval "ra:stop_server(quorum_queues, {'%2F_silent', node()})."`);
+    assert.equal(await countOf(rabbit, "silent"), 0);
+    const runs = [BROKER, await startOldApi(t)].map((broker) =>
+      interruptWhenSilent(t, startMigration(fixture.cluster, ["from", ...broker, "--queue", "silent"])),
+    );
+    for (const { status, stdout, stderr } of await Promise.all(runs))
       assert.equal(status, EXIT.unreachable, stdout + stderr);
-    });
+  });
 
   await t.test("kills of the tool, the leader and RabbitMQ lose nothing", async (t) => {
     const bodies = numbers(KILLED_COUNT);

@@ -242,6 +242,14 @@ rabbit_link_call(struct rabbit_link *l,
 
 /* --- Counts --- */
 
+static enum ctl_exit
+request_count(struct rabbit_link *l, const char *queue)
+{
+    amqp_queue_declare_t declare = {.queue = amqp_cstring_bytes(queue), .passive = 1};
+    return rabbit_link_check(
+        l, amqp_send_method(l->connection, COUNT_CHANNEL, AMQP_QUEUE_DECLARE_METHOD, &declare));
+}
+
 /* Reads the reply to a passive declaration. If the broker has closed the channel, it has ignored the
  * later declarations, and this function opens it again. */
 static enum ctl_exit
@@ -282,12 +290,8 @@ rabbit_link_count(struct rabbit_link *l,
     enum ctl_exit code = CTL_DONE;
     for (size_t at = 0; code == CTL_DONE && at < queues->count;) {
         const size_t end = min_u64(queues->count, at + COUNTS_AT_ONCE);
-        for (size_t i = at; code == CTL_DONE && i < end; i++) {
-            amqp_queue_declare_t declare = {.queue = amqp_cstring_bytes(queues->items[i]->name),
-                                            .passive = 1};
-            code = rabbit_link_check(l, amqp_send_method(l->connection, COUNT_CHANNEL,
-                                                         AMQP_QUEUE_DECLARE_METHOD, &declare));
-        }
+        for (size_t i = at; code == CTL_DONE && i < end; i++)
+            code = request_count(l, queues->items[i]->name);
         struct rabbit_count count = {.state = RABBIT_FOUND};
         while (code == CTL_DONE && at < end && count.state == RABBIT_FOUND)
             if ((code = read_count(l, &count)) == CTL_DONE)
@@ -296,57 +300,9 @@ rabbit_link_count(struct rabbit_link *l,
     return code;
 }
 
-/* Sends a method and a passive declaration on COUNT_CHANNEL, and returns the counts behind the method. */
-static enum ctl_exit
-count_after(struct rabbit_link *l,
-            amqp_method_number_t id,
-            void *method,
-            const char *queue,
-            struct rabbit_count *ret)
-{
-    amqp_queue_declare_t declare = {.queue = amqp_cstring_bytes(queue), .passive = 1};
-    amqp_frame_t frame;
-    enum ctl_exit code =
-        rabbit_link_check(l, amqp_send_method(l->connection, COUNT_CHANNEL, id, method)
-                                 ?: amqp_send_method(l->connection, COUNT_CHANNEL,
-                                                     AMQP_QUEUE_DECLARE_METHOD, &declare));
-    if (code == CTL_DONE)
-        code = await_method(l, COUNT_CHANNEL, AMQP_QUEUE_DECLARE_OK_METHOD, &frame);
-    if (code != CTL_DONE)
-        return code;
-    const amqp_queue_declare_ok_t *ok = frame.payload.method.decoded;
-    *ret = (struct rabbit_count){RABBIT_FOUND, ok->message_count, ok->consumer_count};
-    return CTL_DONE;
-}
-
-/* A count that includes a consumer is real, so the link attaches one. It cannot use basic.get, which a
- * queue with a single active consumer refuses. A cancelled consumer counts while it has a message. */
 enum ctl_exit
-rabbit_link_recount(struct rabbit_link *l, const char *queue, uint64_t *ret_messages)
+rabbit_link_count_one(struct rabbit_link *l, const char *queue, struct rabbit_count *ret)
 {
-    const amqp_bytes_t tag = amqp_cstring_bytes("migrate-count");
-    amqp_basic_consume_t consume = {.queue = amqp_cstring_bytes(queue), .consumer_tag = tag};
-    amqp_channel_close_t goodbye = {.reply_code = AMQP_REPLY_SUCCESS};
-    struct rabbit_count with = {}, without = {};
-    enum ctl_exit code =
-        call_on(l, COUNT_CHANNEL, AMQP_BASIC_QOS_METHOD, &(amqp_basic_qos_t){.prefetch_count = 1},
-                AMQP_BASIC_QOS_OK_METHOD);
-    if (code == CTL_DONE)
-        code = count_after(l, AMQP_BASIC_CONSUME_METHOD, &consume, queue, &with);
-    if (code == CTL_DONE)
-        code = count_after(l, AMQP_BASIC_CANCEL_METHOD, &(amqp_basic_cancel_t){.consumer_tag = tag},
-                           queue, &without);
-    if (code == CTL_DONE && with.consumers == 0) {
-        abandon(l);
-        *ret_messages = 1;
-        return ctl_fail(l->o, CTL_UNREACHABLE, "the queue '%s' at %s does not answer", queue,
-                        l->broker->url);
-    }
-    *ret_messages = max_u64(with.ready, without.ready + (without.consumers > 0));
-    if (code == CTL_DONE)
-        code = call_on(l, COUNT_CHANNEL, AMQP_CHANNEL_CLOSE_METHOD, &goodbye,
-                       AMQP_CHANNEL_CLOSE_OK_METHOD);
-    return code != CTL_DONE ? code
-                            : call_on(l, COUNT_CHANNEL, AMQP_CHANNEL_OPEN_METHOD,
-                                      &(amqp_channel_open_t){}, AMQP_CHANNEL_OPEN_OK_METHOD);
+    const enum ctl_exit code = request_count(l, queue);
+    return code != CTL_DONE ? code : read_count(l, ret);
 }

@@ -67,12 +67,9 @@ enum ctl_exit rabbit_link_count(struct rabbit_link *l,
                                 void (*count_cb)(struct migrate_queue *q,
                                                  struct rabbit_count count)) MUST_USE;
 
-/* Counts a quorum queue for which rabbit_link_count() has found neither messages nor consumers. RabbitMQ
- * also reports that if the queue has no leader or is slow to answer, and this function then fails.
- * The user needs read permission. If the queue does have messages, one of them is redelivered. Even
- * after a failure, *ret_messages is not 0 if that may have happened. */
+/* Works like rabbit_link_count() for one queue. */
 enum ctl_exit
-rabbit_link_recount(struct rabbit_link *l, const char *queue, uint64_t *ret_messages) MUST_USE;
+rabbit_link_count_one(struct rabbit_link *l, const char *queue, struct rabbit_count *ret) MUST_USE;
 
 /* Returns the id of a method frame, or 0 for another frame. */
 static inline amqp_method_number_t

@@ -13,6 +13,7 @@
 #include "ctl/cli/answer.h"
 #include "ctl/commands/migrate/rabbit_link.h"
 #include "ctl/commands/migrate/rabbit_lists.h"
+#include "ctl/commands/migrate/rabbit_recount.h"
 #include "ctl/commands/migrate/rabbit_side.h"
 #include "encoding/amqp091_block.h"
 
@@ -342,9 +343,11 @@ verify_cb(struct migrate_source *source, struct migrate_queues *queues)
     enum ctl_exit code = CTL_DONE;
     for (size_t i = 0; code == CTL_DONE && i < queues->count; i++) {
         struct migrate_queue *q = queues->items[i];
+        struct rabbit_count count;
         if (is_declared(q) && data_of(q)->is_quorum && q->rule == RULE_COPY &&
-            q->ready + q->pending + q->refused + q->unsent == 0)
-            code = rabbit_link_recount(&s->link, q->name, &q->ready);
+            q->ready + q->pending + q->refused + q->unsent == 0 &&
+            (code = rabbit_recount(&s->link, q->name, &count)) == CTL_DONE)
+            store_count_cb(q, count);
     }
     return code;
 }

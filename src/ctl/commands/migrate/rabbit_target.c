@@ -11,6 +11,7 @@
 #include "ctl/cli/answer.h"
 #include "ctl/commands/migrate/rabbit_link.h"
 #include "ctl/commands/migrate/rabbit_lists.h"
+#include "ctl/commands/migrate/rabbit_recount.h"
 #include "ctl/commands/migrate/rabbit_retries.h"
 #include "ctl/commands/migrate/rabbit_side.h"
 
@@ -19,7 +20,7 @@
 
 #define EXCHANGE_PREFIX "holdfast.migrate."
 #define LIST_EVERY_MS   10000
-#define STALE_MS        (15000 + LIST_EVERY_MS) /* The age that a listed length or size can have. */
+#define STALE_MS        (15000 + LIST_EVERY_MS) /* The age that a listed size can have. */
 #define PROVEN_BYTES    (64u << 10)             /* No broker limits its messages to less. */
 #define SIZE_LIMIT_TEXT "is larger than configured max size "
 
@@ -30,11 +31,9 @@ struct target_queue {
     bool is_listed; /* False if its limits are unknown. */
     bool is_quorum;
     uint64_t ready;
-    uint64_t filled_ms;       /* When a count last found messages. */
-    uint64_t listed_messages; /* Its length according to the management API. */
-    uint64_t listed_bytes;    /* The size of its ready messages according to the management API. */
-    bool has_size;            /* False if the management API reports no size. */
-    uint64_t sent_bytes;      /* What this target has sent, and that size may lack. */
+    uint64_t listed_bytes; /* The size of its ready messages according to the management API. */
+    bool has_size;         /* False if the management API reports no size. */
+    uint64_t sent_bytes;   /* What this target has sent, and that size may lack. */
     uint64_t sent_ms;
     uint64_t bound_epoch; /* The connection that has bound its exchange, or 0. */
 };
@@ -95,7 +94,6 @@ queue_row_cb(void *ctx, const char *name, const struct json_object *row)
     struct target_queue *data = data_of(ctx, name);
     data->max_messages = min_u64(data->max_messages, rabbit_row_limit(row, "max-length"));
     data->max_bytes = min_u64(data->max_bytes, rabbit_row_limit(row, "max-length-bytes"));
-    data->listed_messages = max_u64(data->listed_messages, reply_u64(row, "messages"));
     data->listed_bytes = max_u64(data->listed_bytes, reply_u64(row, "message_bytes_ready"));
     data->is_listed = true;
     data->is_quorum = slice_equal_text(reply_text(row, "type"), "quorum");
@@ -111,7 +109,7 @@ list_if_due(struct rabbit_target *t)
     for (size_t i = 0; i < t->listed.count; i++) {
         struct target_queue *data = t->listed.items[i]->target_data;
         data->max_messages = data->max_bytes = UINT64_MAX;
-        data->listed_messages = data->listed_bytes = 0;
+        data->listed_bytes = 0;
         data->has_size = data->is_listed = false;
     }
     enum ctl_exit code = rabbit_queues_read(l->o, l->broker, queue_row_cb, t);
@@ -147,29 +145,15 @@ is_limited(const struct target_queue *data)
     return data->max_messages != UINT64_MAX || data->max_bytes != UINT64_MAX;
 }
 
-/* Corrects the count of a limited quorum queue that may only seem empty. A recount would use up a delivery
- * of its first message, so it waits until the management API also finds the queue empty. */
+/* Corrects the count of a limited quorum queue that may only seem empty. */
 static enum ctl_exit
-verify_count(struct rabbit_target *t, struct migrate_queue *q, struct target_queue *data)
+verify_count(struct rabbit_target *t, struct migrate_queue *q, const struct target_queue *data)
 {
-    const uint64_t now_ms = now_monotonic_ms();
+    struct rabbit_count real;
     enum ctl_exit code = CTL_DONE;
     if (data->is_quorum && is_limited(data) && !q->is_missing && !q->has_target_consumer &&
-        q->capacity == 0) {
-        const bool is_recent = now_ms < max_u64(data->filled_ms, data->sent_ms) + STALE_MS;
-        if (data->listed_messages > 0 || (data->ready > 0 && is_recent)) {
-            /* Others may have filled it since the listing, so only a real count allows more. */
-            q->capacity = UINT64_MAX;
-            return CTL_DONE;
-        }
-        code = rabbit_link_recount(&t->link, q->name, &q->capacity);
-    }
-    if (code != CTL_DONE && q->capacity > 0)
-        return ctl_fail(t->link.o, CTL_FAILED,
-                        "the queue '%s' at %s is too slow to report its length: wait until the "
-                        "broker is less busy",
-                        q->name, t->link.broker->url);
-    data->filled_ms = q->capacity > 0 ? now_ms : data->filled_ms;
+        q->capacity == 0 && (code = rabbit_recount(&t->link, q->name, &real)) == CTL_DONE)
+        store_count_cb(q, real);
     return code;
 }
 
@@ -191,7 +175,8 @@ count(struct rabbit_target *t, struct migrate_queues *queues)
     for (size_t i = 0; code == CTL_DONE && i < queues->count; i++) {
         struct migrate_queue *q = queues->items[i];
         struct target_queue *data = data_of(t, q->name);
-        code = verify_count(t, q, data);
+        if ((code = verify_count(t, q, data)) != CTL_DONE)
+            break;
         data->ready = q->capacity;
         if (data->ready == 0 || now_monotonic_ms() > data->sent_ms + STALE_MS)
             data->sent_bytes = 0;

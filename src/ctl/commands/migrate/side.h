@@ -93,8 +93,8 @@ struct migrate_source {
     /* Updates `ready`, `pending` and `rule` of each queue, and receives nothing. The counts omit the
      * messages that this source holds. */
     enum ctl_exit (*count_cb)(struct migrate_source *s, struct migrate_queues *queues);
-    /* Corrects a `ready` of 0 that the broker has only assumed, or fails. It follows the last count,
-     * because it may receive a message. May be NULL. */
+    /* Corrects a `ready` of 0 that the broker has only assumed, or fails. It follows only the last
+     * count, because it is slow. May be NULL. */
     enum ctl_exit (*verify_cb)(struct migrate_source *s, struct migrate_queues *queues);
     /* Adds about `wanted` messages of q to the batch, but never more than the batch takes. It
      * waits only briefly. Sets *ret_has_more if the source has sent or may have further ones, and is
