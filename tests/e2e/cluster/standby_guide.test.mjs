@@ -9,13 +9,10 @@ test("a team adds, rehearses, fails over, rescues and fails back as the guide sa
   const base = await freeBase();
   const reader = new Reader(t);
   const printedTime = () => /--since (\S+)/.exec(reader.printed.join("\n"))[1];
-  // `local-cluster env` omits the recovered node 4 if that takes more than 0.3 s to reply.
-  const untilListed = (env) => `for _ in {1..50}; do ${env}; [[ $HOLDFAST_URL != *:${base + 3}* ]] || break; done`;
   await reader.follow("docs/operations/standby.md", (command) =>
     command
       .replace("local-cluster up", `$& --base-port ${base} --set election-timeout-ms=4000 --set drain-secs=0`)
       .replace("9452", 9452 - DEFAULT_BASE_PORT + base)
-      .replace(/^eval \S+ env\)"(?= +#)/, untilListed)
       .replace(/(?<=--since )\S+/, printedTime),
   );
 });

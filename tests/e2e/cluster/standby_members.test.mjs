@@ -1,13 +1,13 @@
 // Tests the membership commands with a standby, and that a standby serves no clients.
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { readFileSync, rmSync } from "node:fs";
+import { readFileSync, renameSync, rmSync } from "node:fs";
 import https from "node:https";
 import net from "node:net";
 import { after, before, test } from "node:test";
 import { Api } from "../lib/api.mjs";
 import { EXIT } from "../lib/ctl.mjs";
-import { Client, until } from "../lib/harness.mjs";
+import { Client, sleep, until } from "../lib/harness.mjs";
 import { Sites } from "../lib/sites.mjs";
 import { holdfastctl } from "../lib/subscriptions.mjs";
 
@@ -46,6 +46,20 @@ before(async () => {
   await s.add(4, 1, "--standby");
 }, SLOW);
 after(() => s?.down());
+
+test("local-cluster finds a leader that is slow to reply", async (t) => {
+  const id = await s.leader();
+  const [path, moved] = [s.socket(id), `${s.socket(id)}2`];
+  renameSync(path, moved);
+  const relay = net.createServer(async (client) => {
+    client.on("error", () => {});
+    await sleep(500);
+    client.pipe(net.connect(moved).on("error", () => {})).pipe(client);
+  });
+  t.after(() => relay.close() && renameSync(moved, path));
+  await once(relay.listen(path), "listening");
+  assert.equal(await s.leader(), id);
+});
 
 test("a standby is not ready, refuses clients and is omitted by env and the drill", SLOW, async () => {
   const ready = await fetch(new URL("/readyz", s.url(4, "metrics")));

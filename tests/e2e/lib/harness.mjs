@@ -22,7 +22,6 @@ export const sleepNow = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffe
 // These timeouts are long, so that only a fault reaches them and a busy machine does not.
 export const REPLY_MS = 20000;
 const CONDITION_MS = 30000;
-const LEADER_MS = 10000;
 // A long election timeout prevents a short stall from causing an election during an unrelated test. A leader that exits
 // is still replaced immediately. Tests that pause a leader set the default of 1000 ms.
 const CALM_ELECTION_MS = 4000;
@@ -174,17 +173,7 @@ export class Cluster {
     });
   }
 
-  /** Returns the leader's id, or 0 if there is none for LEADER_MS. */
   leader() {
-    const end = Date.now() + LEADER_MS;
-    for (;;) {
-      const id = this.#askForLeader();
-      if (id || Date.now() > end) return id;
-    }
-  }
-
-  /** Returns the leader's id, or 0 if there is none or the nodes take more than 0.3 s to reply. */
-  #askForLeader() {
     try {
       return Number(this.run("leader"));
     } catch {
@@ -200,7 +189,7 @@ export class Cluster {
   /** Waits for a leader other than `not`, and returns its id. */
   async waitLeader(not = 0) {
     return until(() => {
-      const id = this.#askForLeader();
+      const id = this.leader();
       return id !== not && id;
     });
   }

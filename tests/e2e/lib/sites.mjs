@@ -8,7 +8,7 @@ import { once } from "node:events";
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import net from "node:net";
 import { join } from "node:path";
-import { Cluster, sleep, until } from "./harness.mjs";
+import { Cluster, sleep } from "./harness.mjs";
 import { isFrom } from "./proxy.mjs";
 import { holdfastctl } from "./subscriptions.mjs";
 
@@ -36,7 +36,7 @@ export class Sites {
   socket = (id) => this.path(`node${id}`, "control.sock");
   log = (id) => readFileSync(this.path(`node${id}`, "log"), "utf8");
   pid = (id) => Number(readFileSync(this.path(`node${id}`, "pid"), "utf8"));
-  leader = async () => Number(await until(() => this.cluster.command("leader")));
+  leader = async () => Number(await this.cluster.command("leader"));
 
   /** Returns a node's URL for a listener, which is a field of the output of `local-cluster up --json`. */
   url(id, listener = "url") {
