@@ -24,6 +24,8 @@
 #define AUTO_MARGIN_MS    20
 #define LIMITED_MS        60000
 #define POOL_RETRY_MS     100
+/* If cluster time gains more than this during a hold, it has jumped. */
+#define HOLD_DRIFT_MS     1000
 /* The memory of a key's bucket and of its entry in the key index, without the two names. */
 #define BUCKET_COST_BYTES 208
 
@@ -50,6 +52,7 @@ struct throttle {
     struct meter key_meter;
     reading next;                /* The bucket of the queue. */
     uint64_t held_until_mono_ms; /* The end of the last hold, or 0 if there has been none. */
+    uint64_t snoozed_until_ms;   /* That end in cluster time, as of the start of the hold. */
     bool is_throttled;           /* True if the queue is held or has no token. */
     bool is_pool_full;
     uint64_t limited_until_ms;
@@ -284,7 +287,10 @@ throttle_hold(struct broker *b, struct leader_queue *lq, uint64_t hold_ms)
         begin_throttle(b, lq);
     struct throttle *t = lq->throttle;
     update_meters(b, lq);
-    t->held_until_mono_ms = max_u64(t->held_until_mono_ms, b->clock.mono_ms + hold_ms);
+    if (b->clock.mono_ms + hold_ms > t->held_until_mono_ms) {
+        t->held_until_mono_ms = b->clock.mono_ms + hold_ms;
+        t->snoozed_until_ms = b->clock.time_ms + hold_ms;
+    }
     t->is_throttled = true;
     throttle_note_demand(b, lq);
     schedule(b, lq);
@@ -351,6 +357,11 @@ throttle_wait_ms(const struct broker *b, const struct leader_queue *lq)
     const struct throttle *t = lq->throttle;
     if (t == NULL || t->is_pool_full || (!t->is_throttled && t->throttled.count == 0))
         return UINT64_MAX;
+    /* Cluster time drifts, so a snoozed message can be ready just before the end of its hold. The
+     * queue must not drop a message in between. */
+    uint64_t held_ms = excess_u64(t->held_until_mono_ms, b->clock.mono_ms);
+    if (held_ms > 0 && held_ms <= HOLD_DRIFT_MS && b->clock.time_ms >= t->snoozed_until_ms)
+        return 0;
     return excess_u64(t->is_throttled ? queue_wait_ms(t) : first_wait_ms(t, &t->throttled),
                       b->clock.mono_ms - t->queue_meter.mono_ms);
 }

@@ -333,6 +333,29 @@ START_TEST(no_message_stays_for_a_consumer_that_has_stopped_reading)
 }
 END_TEST
 
+/* Cluster time gains 2 ms during the hold, so the snoozed message is ready before the hold ends. */
+START_TEST(the_end_of_a_hold_drops_no_message_if_cluster_time_is_ahead)
+{
+    start(0, SETTING_MAX_LENGTH, 2);
+    ck_assert_int_eq(broker_raise_format_version(w.b, 2, &(uint64_t){0}), ST_OK);
+    subscribe(&w, 9);
+    publish_many((struct publication){}, 1);
+    struct request *r = world_request(RPC_SETTLE, 9);
+    r->settle = (struct settle_fields){.id = scan_max_id(demo(), false),
+                                       .has_id = true,
+                                       .has_retry = true,
+                                       .holds_queue = true,
+                                       .outcome = OUTCOME_SNOOZE,
+                                       .retry_ms = 1000};
+    world_send(&w, r);
+    publish_many((struct publication){.serial = 1}, 2);
+    broker_tick(w.b, w.now_ms, broker_cluster_time_ms(w.b) + 2);
+    ck_assert_uint_eq(demo()->counts.in_flight, 0);
+    run_for(1100, 1);
+    ck_assert_uint_eq(demo()->counts.in_flight, 3);
+}
+END_TEST
+
 START_TEST(no_message_stays_for_a_consumer_while_memory_is_short)
 {
     congest_consumer(2 * _i);
@@ -531,6 +554,7 @@ suite_trim(void)
                         2);
     tcase_add_loop_test(c, a_message_stays_for_a_reading_consumer_with_prefetch_left, 0, 4);
     tcase_add_loop_test(c, no_message_stays_for_a_consumer_that_has_stopped_reading, 0, 4);
+    tcase_add_test(c, the_end_of_a_hold_drops_no_message_if_cluster_time_is_ahead);
     tcase_add_loop_test(c, no_message_stays_for_a_consumer_while_memory_is_short, 0, 2);
     suite_add_tcase(s, c);
     c = tcase_create("levels");
