@@ -407,6 +407,14 @@ step(struct command *command)
     context->has_begun = true;
     enum status st = broker_bulk(command_broker(command), slice_from_text(context->queue),
                                  &context->bulk, context->is_dry, &context->result);
+    if (!context->is_dry && context->done > 0 &&
+        (st == ST_NOMEM || st == ST_IO || st == ST_TIMEOUT)) {
+        command_refuse(command, scan_failure(st), "the %s has stopped after %llu message%s. %s",
+                       context->bulk.operation == BULK_PURGE ? "purge" : "redrive",
+                       (unsigned long long)context->done, plural(context->done),
+                       failure_text(scan_failure(st)));
+        return;
+    }
     if (!command_has_scanned(command, st, step))
         return;
     if (st == ST_DENIED) {
