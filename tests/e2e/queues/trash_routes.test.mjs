@@ -288,3 +288,38 @@ test("the question counts the messages that cannot return", async () => {
   assert.match(out, /is kept too, but not a message that reaches another queue/);
   assert.doesNotMatch(out, /has archived/);
 });
+
+// Of three dead letters, `moved` fit into the dead-letter queue, and the others stay in their source.
+for (const [temporary, moved, kept, note] of [
+  ["source", 3, 3, /can be restored for 7 days$/],
+  ["source", 2, 2, /can be restored for 7 days\. Those that are still in the temporary queue cannot$/],
+  ["dlq", 3, 0, /^the messages cannot be restored$/],
+  ["dlq", 2, 1, /can be restored for 7 days\. Those in the temporary dead-letter queue cannot$/],
+]) {
+  test(`dlq purge says what the trash keeps with a temporary ${temporary} and ${moved} moved dead letters`, async () => {
+    const [ch, queue] = [await open(), `temporary-${temporary}-${moved}`];
+    const dlq = `${queue}-dead`;
+    await ch.assertQueue(queue, { exclusive: temporary === "source" });
+    await ch.assertQueue(dlq, { exclusive: temporary === "dlq" });
+    await t.json(`queue set ${dlq} max-length=${moved}`);
+    await t.json(`queue set ${queue} dead-letter-queue=${dlq}`);
+    for (const body of ["a", "b", "c"]) {
+      await publish(ch, "", queue, body, PERSISTENT);
+      ch.reject(await get(ch, queue, {}), false);
+    }
+    await until(async () => {
+      const shown = await t.show(queue);
+      return shown.dead_forwarded === moved && shown.dead_letter === 3 - moved;
+    });
+    const question = await t.json(`dlq purge --queue ${queue} --dry-run`);
+    assert.match(question.trash_note, note);
+    assert.equal(question.restorable, kept > 0);
+    const { purged, bins = [] } = await t.json(`dlq purge --queue ${queue} --yes`);
+    assert.equal(purged, 3);
+    const inTrash = await binsOf(temporary === "source" ? dlq : queue);
+    assert.deepEqual(
+      inTrash.map(({ bin, messages }) => [bin, messages]),
+      kept > 0 ? [[bins[0], kept]] : [],
+    );
+  });
+}

@@ -492,6 +492,28 @@ context_new(struct command *command, const struct queue *q, struct bulk bulk)
     return context;
 }
 
+/* The queue that has a dead letter decides whether it enters the trash. That matters if either q or
+ * its dead-letter queue is temporary. */
+static struct removal
+plan_purge(const struct command *command,
+           const struct queue *q,
+           uint8_t states,
+           enum trash_cause cause)
+{
+    const struct queue *dlq = queue_dead_target(command_state(command), q);
+    if (states != BULK_STATE_DEAD || dlq == NULL ||
+        queue_is_disposable(q) == queue_is_disposable(dlq))
+        return command_plan_removal(command, q, cause);
+    if (q->counts.dead == 0)
+        return command_plan_removal(command, dlq, cause);
+    if (queue_is_disposable(q) && dlq->counts.messages == 0)
+        return command_plan_removal(command, q, cause);
+    struct removal removal = command_plan_removal(command, queue_is_disposable(q) ? dlq : q, cause);
+    removal.exception = queue_is_disposable(q) ? "Those that are still in the temporary queue"
+                                               : "Those in the temporary dead-letter queue";
+    return removal;
+}
+
 void
 command_bulk(struct command *command, enum bulk_operation operation, uint8_t states)
 {
@@ -509,12 +531,7 @@ command_bulk(struct command *command, enum bulk_operation operation, uint8_t sta
                        "or cancel it with 'task cancel'");
         return;
     }
-    /* The dead letters that have left a temporary queue enter the trash like any others. */
-    const struct queue *dlq = queue_dead_target(command_state(command), q);
-    bool has_left =
-        states == BULK_STATE_DEAD && dlq != NULL && queue_is_disposable(q) && q->counts.dead == 0;
-    context->removal =
-        command_plan_removal(command, has_left ? dlq : q, is_final ? TRASH_FINAL : TRASH_PURGED);
+    context->removal = plan_purge(command, q, states, is_final ? TRASH_FINAL : TRASH_PURGED);
     if (is_final && operation == BULK_PURGE && context->is_all)
         context->in_trash = (struct bin_search){bins_of_purge(command_state(command), q, states),
                                                 context->bulk, .done_cb = reply_cb};

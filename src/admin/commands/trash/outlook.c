@@ -175,6 +175,8 @@ describe_messages(struct command *command,
         bytes_printf(note, ", except for those of durability 0 (%" PRIu64 ")",
                      removal->counts.messages - removal->counts.durable);
     put_bounds(note, &f);
+    if (removal->exception != NULL)
+        bytes_printf(note, ". %s cannot", removal->exception);
     if (unkept > 0)
         bytes_printf(note, ". The %" PRIu64 " that the queue has yet to read from a topic cannot",
                      unkept);

@@ -21,6 +21,8 @@ struct removal {
     struct queue_counts counts; /* The sums of both queues before the removal. */
     uint64_t segments;
     bool is_callers; /* True if the caller could restore the messages. */
+    /* A static text that names further messages which cannot be restored, or NULL. */
+    const char *exception;
 };
 
 /* Describes a removal of all messages of q that begins now. The cause is TRASH_PURGED, TRASH_DELETED
