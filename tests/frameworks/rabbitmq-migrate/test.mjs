@@ -17,6 +17,8 @@ const COUNT = 5000;
 const KILLED_COUNT = Number(process.env.HF_MIGRATE_MESSAGES ?? 40000);
 const WAIT_MS = 300000;
 const QUORUM = { arguments: { "x-queue-type": "quorum" } };
+// What RabbitMQ 3.10 says about a quorum queue without the metrics collector.
+const BARE_ROW = { state: "live", leader: "a", members: ["a", "b", "c"], online: ["a", "b"] };
 const BROKER = [RABBITMQ_URL.replace("//", "//guest:guest@"), "--management", RABBITMQ_API_URL, "--json", "--yes"];
 
 const fixture = new Fixture("rabbitmq-migrate");
@@ -74,21 +76,27 @@ async function startSlowCounts(t) {
   return `amqp://guest:guest@127.0.0.1:${server.address().port}`;
 }
 
-/** Starts a relay to the management API that replies with `edit(path, text)`, or with status 404 if that is null.
+/** Starts a relay to the management API that replies with `edit(path, text)`, or with that status if it is a number.
  * Returns the arguments for it. */
 async function startEditedApi(t, edit) {
   const server = http.createServer(async ({ url, headers: { authorization } }, response) => {
     const reply = await fetch(RABBITMQ_API_URL + url, { headers: { authorization } });
-    const text = edit(url, await reply.text());
-    response.writeHead(text === null ? 404 : reply.status).end(text);
+    const result = edit(url, await reply.text());
+    if (typeof result === "number") response.writeHead(result).end();
+    else response.writeHead(reply.status).end(result);
   });
   t.after(() => server.close());
   await once(server.listen(0, "127.0.0.1"), "listening");
   return BROKER.with(2, `http://127.0.0.1:${server.address().port}`);
 }
 
-/** Starts a relay that lacks the status of quorum queues, as RabbitMQ 3.12 does. */
-const startOldApi = (t) => startEditedApi(t, (path, text) => (path.endsWith("/status") ? null : text));
+/** Starts a relay that refuses the status of a quorum queue with `status`, as RabbitMQ 3.10 does. `row` replaces the
+ * reply about a single queue. */
+const startOldApi = (t, status, row) =>
+  startEditedApi(t, (path, text) => {
+    if (path.endsWith("/status")) return status;
+    return row && path.startsWith("/api/queues/%2F/") ? JSON.stringify(row) : text;
+  });
 
 /** Interrupts a run as soon as it reports a queue that does not answer. Returns how it has ended. */
 async function interruptWhenSilent(t, run) {
@@ -383,9 +391,11 @@ test("migrate moves messages from RabbitMQ and back", async (t) => {
 
   await t.test("a quorum queue of an older RabbitMQ moves, and counts as empty afterwards", async (t) => {
     await declare("older", QUORUM);
-    await fill(rabbit, "older", numbers(3));
-    const run = startMigration(fixture.cluster, ["from", ...(await startOldApi(t)), "--queue", "older"]);
-    assert.equal((await resultOf(run)).moved, 3);
+    for (const broker of [await startOldApi(t, 400), await startOldApi(t, 404, BARE_ROW)]) {
+      await fill(rabbit, "older", numbers(3));
+      const run = startMigration(fixture.cluster, ["from", ...broker, "--queue", "older"]);
+      assert.equal((await resultOf(run)).moved, 3);
+    }
   });
 
   await t.test("a quorum queue that has no leader does not count as empty", async (t) => {
@@ -394,7 +404,9 @@ test("migrate moves messages from RabbitMQ and back", async (t) => {
     await until(async () => (await (await api("GET", "queues/%2F/silent")).json()).messages === 3, WAIT_MS);
     shell(`rabbitmqctl eval "ra:stop_server(quorum_queues, {'%2F_silent', node()})."`);
     assert.equal(await countOf(rabbit, "silent"), 0);
-    const runs = [BROKER, await startOldApi(t)].map((broker) =>
+    const rows = [undefined, { ...BARE_ROW, leader: null }, { ...BARE_ROW, online: ["a"] }];
+    const olderBrokers = await Promise.all(rows.map((row) => startOldApi(t, 400, row)));
+    const runs = [BROKER, ...olderBrokers].map((broker) =>
       interruptWhenSilent(t, startMigration(fixture.cluster, ["from", ...broker, "--queue", "silent"])),
     );
     for (const { status, stdout, stderr } of await Promise.all(runs))

@@ -38,19 +38,33 @@ read_queue(const struct rabbit_link *l,
 static bool
 has_text(const struct json_node *object, const char *key, const char *text)
 {
-    return json_tree_has(object, key) && strcmp(json_tree_get(object, key)->text, text) == 0;
+    return strcmp(json_tree_get(object, key)->text, text) == 0;
 }
 
-/* Returns true if the management API confirms a quick count of 0. Before version 3.13, it does not show
- * whether a leader exists, so its own length of the queue must be 0 too. */
+/* Returns true if the queue's row confirms a quick count of 0. Its `leader` is only the last known one,
+ * so its length must be 0 too. Without the metrics collector, versions before 3.13 show no length, and
+ * the state "live". */
+static bool
+row_confirms(const struct json_node *row)
+{
+    const bool may_have_leader =
+        json_tree_get(row, "leader")->type == JSON_STRING &&
+        2 * json_tree_get(row, "online")->count > json_tree_get(row, "members")->count;
+    return may_have_leader &&
+           (has_text(row, "state", "live") ||
+            (has_text(row, "state", "running") && has_text(row, "messages", "0")));
+}
+
+/* Returns true if the management API confirms a quick count of 0. Before version 3.13.7, it has no status
+ * of a queue, and replies with 404, or with 400 if a name in the path has a slash. */
 static bool
 is_confirmed(const struct rabbit_link *l, const char *queue)
 {
     struct json_node members = {}, row = {};
-    bool is_real = false;
-    if (read_queue(l, "quorum/", queue, "/status", &members) == CTL_NOT_FOUND &&
-        read_queue(l, "", queue, "?enable_queue_totals=true", &row) == CTL_DONE)
-        is_real = has_text(&row, "state", "running") && has_text(&row, "messages", "0");
+    const enum ctl_exit code = read_queue(l, "quorum/", queue, "/status", &members);
+    bool is_real = (code == CTL_NOT_FOUND || code == CTL_FAILED) &&
+                   read_queue(l, "", queue, "?enable_queue_totals=true", &row) == CTL_DONE &&
+                   row_confirms(&row);
     for (uint32_t i = 0; i < members.count; i++)
         is_real |= has_text(&members.children[i], "Raft State", "leader");
     json_tree_fini(&members);
