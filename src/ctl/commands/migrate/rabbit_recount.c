@@ -90,7 +90,7 @@ rabbit_recount(struct rabbit_link *l, const char *queue, struct rabbit_count *re
             if (now_monotonic_ms() >= until_ms)
                 return ctl_fail(l->o, CTL_UNREACHABLE,
                                 "the quorum queue '%s' at %s does not report its length: it has no "
-                                "leader, or the broker is too busy",
+                                "leader, or its replies take more than 250 ms",
                                 queue, l->broker->url);
             quick = 0;
             needed = 3;
