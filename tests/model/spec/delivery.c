@@ -61,7 +61,9 @@ order_return(struct copy *c, unsigned holder, bool has_failed)
     if (is_kept)
         return;
     c->last_place = new_place(c->ready_ms);
-    if (is_delayed || (has_failed && q->settings[EXHAUST_ON] != ON_DELIVERY))
+    /* A late extension can have taken the message from a retry delay, whose place is still ahead. */
+    if (is_delayed || (has_failed && q->settings[EXHAUST_ON] != ON_DELIVERY) ||
+        c->first_place > c->last_place)
         c->first_place = c->last_place;
 }
 
