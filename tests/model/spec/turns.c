@@ -40,7 +40,7 @@ void
 turn_take(const struct copy *c)
 {
     static unsigned number;
-    if (c->content.m->key != '\0')
+    if (takes_turns(c->queue) && c->content.m->key != '\0')
         *turn_of(c) = (struct turn){++number, model.now_ms};
 }
 
