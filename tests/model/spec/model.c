@@ -239,6 +239,10 @@ model_observe(const struct observation *o)
         policies_follow(object_named(o->queue));
         return;
     }
+    /* The source of a migration delivers until here, and the target's leader has new buckets. */
+    if (o->type == SAW_BIN_END && o->bin == 0)
+        EACH_OBJECT (q)
+            memset(q->buckets, 0, sizeof q->buckets);
     if (o->bin != 0 || o->type == SAW_BIN_END) {
         trash_observe(o);
         return;
