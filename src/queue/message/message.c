@@ -236,7 +236,9 @@ message_redrive(
     bool is_transfer =
         bin != NULL || (to != m->queue && to != origin_source_queue(s, m->delivery.source_queue) &&
                         !origin_matches(m, slice_from_text(to->name)));
-    uint64_t ready_ms = is_transfer && m->ready_ms > now_ms ? m->ready_ms : now_ms;
+    /* A death ends a retry delay, but the records of format version 2 have kept it. */
+    bool keeps_delay = is_transfer && (m->state != MESSAGE_DEAD || !trash_keeps_definitions(s));
+    uint64_t ready_ms = keeps_delay && m->ready_ms > now_ms ? m->ready_ms : now_ms;
     struct message_position position = message_waiting_position(m, order, ready_ms);
     position.deliveries = position.delivery.deliveries_before = 0;
     position.delivery.retries = 0;
