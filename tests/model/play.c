@@ -452,7 +452,7 @@ drain(const struct object *q, unsigned round)
                                                    ? MAX_OF(c->held_until_ms, c->held_at_most_ms)
                                                    : MAX_OF(model.now_ms, session_end_of(q))));
     if (end_ms != 0)
-        end_ms = MAX_OF(end_ms, withdrawn_end_of(q, true));
+        end_ms = MAX_OF(MAX_OF(end_ms, q->hold_end_ms), withdrawn_end_of(q, true));
     if (end_ms == 0 || end_ms >= UNLIMITED)
         return end_ms == 0 ? 0 : model.now_ms;
     /* No client can consume the due messages that stay in a holding queue without a destination. */
@@ -476,7 +476,8 @@ drain(const struct object *q, unsigned round)
     if (round == 2 && MIN_OF(q->settings[RATE], q->settings[KEY_RATE]) < UNLIMITED)
         play_extra("ctl queue set %s delivery-rate=unlimited key-delivery-rate=unlimited", q->name);
     /* A short queue could need a round for each message. */
-    if (round == 2 && q->settings[MAX_MESSAGES] < 1000 && may_lag(q))
+    if (round == 2 && q->settings[MAX_MESSAGES] < 1000 &&
+        (may_lag(q) || q->tasks[DO_RESTORE].is_running))
         play_extra("ctl queue set %s max-messages=1000", q->name);
     if (round > 0 && q->owner != NULL && consumer_count(q->owner) == 0)
         play_extra("amqp091.%u consume %s prefetch=20 auto-ack",

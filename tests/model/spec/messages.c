@@ -7,6 +7,7 @@
 #define HAS_SENT(c, which) (((c)->settlements >> (which)) & 1)
 #define AUTO_FAILURES      20
 #define AUTO_LOSSES        3
+#define TARGET_WAIT_MS     30000
 #define EXTRA_BYTES        256 /* A job or an AMQP 1.0 message counts with more than its body. */
 
 /* --- Counts and limits --- */
@@ -504,6 +505,16 @@ has_failed_request(const struct copy *c)
            (model.result->status != RESULT_DONE || line_has(model.line, "ack"));
 }
 
+/* Returns true if the current line's transaction had the message's ack, and its send was refused. */
+static bool
+may_await_target(const struct copy *c)
+{
+    const struct line *l = model.line;
+    return l->by == BY_AMQP10 && l->client == c->holder && line_has(l, "transaction") &&
+           !line_has(l, "rollback") && line_number(l, "ack", 0) == SERIAL(c) &&
+           script_message((unsigned)line_number(l, "first", 0))->result == PUBLISH_REJECTED;
+}
+
 /* A retry after a failed transaction, which has left its ack, has other rules. */
 static bool
 is_plain_retry(const struct copy *c)
@@ -629,6 +640,8 @@ see_return(struct copy *c, const struct observation *o)
     if (model.now_ms < MAX_OF(c->held_until_ms, model.disrupted_until_ms) || c->settlements != 0 ||
         model.now_ms >= c->since_ms + settings[ACK_TIMEOUT] || line_is(model.line, "consumer end"))
         c->lost_session = 0; /* Something else than the end of its session may have returned it. */
+    if (may_await_target(c)) /* That retry has a back-off of its own. */
+        max_ms = MAX_OF(max_ms, model.now_ms + TARGET_WAIT_MS);
     forget_overtaken_delay(c, o);
     /* The observation shows whether the command or something else has returned a doubtful message. */
     if (MIN_OF(policies_ttl_of(c), c->content.expiration_ms) < UNLIMITED &&
