@@ -444,6 +444,13 @@ watch_queue(const struct object *q, const struct line *l)
         permit_if(has_length_limit(q) && c->state == WAITING && c->ready_ms > slot_ms + REQUEST_MS);
     /* "A subscription that was full ... catches up from the archive", in steps of any size. */
     permit_if(has_limit(q) && lag_of(q, NULL) > 0);
+    /* A dead letter without a destination "stays if it came with the restore or move of its queue"
+     * (holdfast-amqp091(7)), also if it had died before the move. */
+    EACH_COPY (c, q) {
+        struct copy unmoved = *c;
+        unmoved.has_migrated = false;
+        permit_if(c->has_migrated && is_unroutable_drop(&unmoved, false));
+    }
     /* A task fails if its target "remains full for five minutes", which a new leader counts from its start. */
     EACH_IN (task, q->tasks)
         compare_end_if(task->is_running, "a task waits");

@@ -41,8 +41,7 @@ static bool
 is_selected(const struct line *l, const struct copy *c)
 {
     if (line_is(l, "job"))
-        return c->content.job == strtoul(l->words[2], NULL, 10) && c->state != DEAD &&
-               c->source == NULL;
+        return job_id_of(c) == strtoul(l->words[2], NULL, 10) && c->state != DEAD;
     if (l->words[2][0] == '#')
         return c->content.m->serial == strtoul(l->words[2] + 1, NULL, 10);
     return filter_selects(filter_of(l), c);
@@ -329,6 +328,7 @@ restore_messages(struct object *q, struct object *original)
                               .due_ms = c->due_ms,
                               .retention_from_ms = c->retention_from_ms,
                               .is_direct = c->is_direct,
+                              .has_lost_job_id = c->has_lost_job_id,
                               .is_unordered = true,
                               .attempts_max = c->attempts_max,
                               .losses = c->losses + 1,

@@ -469,6 +469,18 @@ keep_forwarded(struct object *q)
 }
 
 void
+remove_target(struct object *o)
+{
+    if (o->exchange != NULL && !script_is_topic(o->name))
+        keep_forwarded(o);
+    o->has_lost_route = true;
+    o->exchange = o->dead_letter_queue = NULL;
+    o->declared.has[KEY_EXCHANGE] = o->declared.has[KEY_ALTERNATE] = false;
+    o->operator_ms = 0;
+    keep_failures(o);
+}
+
+void
 definitions_unbind_key(const struct observation *step)
 {
     if (!line_is(model.line, "key delete") || !line_has(model.line, "--unbind") ||
@@ -483,15 +495,8 @@ definitions_unbind_key(const struct observation *step)
         }
     EACH_OBJECT (o)
         if ((o->exchange != NULL || o->dead_letter_queue != NULL) && o->target_creator == k &&
-            (step == NULL || (strcmp(o->name, step->queue) == 0 && step->unbound[0] == '\0'))) {
-            if (o->exchange != NULL && !script_is_topic(o->name))
-                keep_forwarded(o);
-            o->has_lost_route = true;
-            o->exchange = o->dead_letter_queue = NULL;
-            o->declared.has[KEY_EXCHANGE] = o->declared.has[KEY_ALTERNATE] = false;
-            o->operator_ms = 0;
-            keep_failures(o);
-        }
+            (step == NULL || (strcmp(o->name, step->queue) == 0 && step->unbound[0] == '\0')))
+            remove_target(o);
 }
 
 static void

@@ -152,7 +152,7 @@ deleted_see_restore_end(const struct object *q, const struct observation *o)
     EACH_ARCHIVED (a)
         EACH_IN (b, model.bindings)
             REQUIRE(!o->is_finished || q->tasks[DO_RESTORE].other != q || b->to != q ||
-                        b->from != a->topic || b->is_paused || !(a->promised & q->bit),
+                        b->from != a->topic || b->is_paused || !(a->promised & a->awaited & q->bit),
                     "Owed", "a restore to %s has not returned message %u of its lag", q->name,
                     a->content.m->serial);
 }

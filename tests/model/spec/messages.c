@@ -138,12 +138,18 @@ start_clocks(struct copy *c)
 
 /* --- Waiting --- */
 
+unsigned
+job_id_of(const struct copy *c)
+{
+    return c->source == NULL && !c->has_lost_job_id ? c->content.job : 0;
+}
+
 struct copy *
 pending_job(const struct object *q, unsigned job)
 {
     struct copy *found = NULL;
     EACH_COPY (c, q)
-        if (job != 0 && c->content.job == job && c->state != DEAD && c->source == NULL)
+        if (job != 0 && job_id_of(c) == job && c->state != DEAD)
             found = c;
     return found;
 }
@@ -199,10 +205,11 @@ remove_copy(struct copy *c)
 static void
 append(struct copy *c)
 {
-    struct copy **last = &c->queue->copies,
-                *job = pending_job(c->queue, c->source == NULL ? c->content.job : 0);
+    struct copy **last = &c->queue->copies, *job = pending_job(c->queue, job_id_of(c));
     REQUIRE(job == NULL || c->state == DEAD || model.now_ms >= deletion_time_of(job), "Faithful",
             "%s has two pending jobs with the id of message %u", c->queue->name, SERIAL(c));
+    if (job != NULL && c->state != DEAD)
+        job->has_lost_job_id = true;
     while (*last != NULL && (!c->goes_first || (*last)->goes_first))
         last = &(*last)->next;
     c->next = *last;

@@ -179,6 +179,7 @@ struct copy {
     bool goes_first; /* See observation.goes_first. While it is owed, true if it must. */
     bool is_direct;  /* It was published to its queue, possibly through the default exchange. */
     bool is_expiration_stopped;
+    bool has_lost_job_id; /* It had expired when another message took its job id. */
     /* Its priority in its queue, and the bounds of its place among the messages of that priority. */
     uint64_t priority, first_place, last_place;
     unsigned assignment; /* The number of its last assignment, among all of the run. */
@@ -335,6 +336,7 @@ struct archived {
     uint64_t line_ms;           /* The start of the line during which the topic has accepted it. */
     uint32_t requested;         /* The queues for which an operator has asked for it with --from. */
     uint32_t trashed, promised; /* The queues whose bins may and must have it as part of a lag. */
+    uint32_t awaited; /* Those of `promised` whose last restore has begun after the promise. */
 };
 
 struct consumer {
@@ -468,6 +470,8 @@ route_of(const struct copy *c)
 
 /* --- definitions.c --- */
 
+/* Takes away the dead-letter route or alternate exchange that o may no longer use. */
+void remove_target(struct object *o);
 /* Returns the object with this name, which need not exist. */
 struct object *object_named(const char *name);
 /* Returns the access key with this name, which need not exist, or NULL if name is NULL. */
@@ -567,6 +571,8 @@ uint64_t deletion_time_of(const struct copy *c);
 void restart(struct copy *c, uint64_t due_ms);
 /* Returns q's pending job with this id, or NULL. */
 struct copy *pending_job(const struct object *q, unsigned job);
+/* Returns the job id that names c in its queue unless c is dead, or 0. */
+unsigned job_id_of(const struct copy *c);
 /* Returns true if the ready messages of q certainly exceed a length limit, or if they may. */
 bool exceeds_length(const struct object *q, bool is_certain);
 /* Takes the message out of its queue. */

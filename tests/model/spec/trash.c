@@ -345,6 +345,8 @@ trash_begin_restore(const struct line *l)
         q->accepts_expiry |= line_has(l, "--yes") && (q == to || q->owner == to);
     for (struct trashed *t = kept; t != NULL; t = t->next)
         t->promised |= t->copy.queue == source ? to->bit : 0;
+    EACH_ARCHIVED (a) /* A later purge has a bin of its own, which this restore does not take. */
+        a->awaited = (a->awaited & ~to->bit) | (a->promised & to->bit);
 }
 
 /* Only a job may stay behind, because its id can be pending again. */

@@ -150,6 +150,12 @@ without_history(const struct object *old)
     return o;
 }
 
+static bool
+allows_source(const struct object *dlq, const struct object *source)
+{
+    return dlq->allowed_source == NULL || dlq->allowed_source == source;
+}
+
 void
 undo_create(struct object *o)
 {
@@ -159,9 +165,12 @@ undo_create(struct object *o)
     *o = without_history(&d->object);
     restore_bindings(d);
     restore_schedules(d);
+    if (o->dead_letter_queue != NULL && o->dead_letter_queue != o &&
+        !allows_source(o->dead_letter_queue, o))
+        remove_target(o);
     EACH_OBJECT (q) /* A source that has got another setting since keeps that. */
         if ((d->sources & q->bit) && q->has_lost_destination && q->lost_destination == o &&
-            (o->allowed_source == NULL || o->allowed_source == q)) {
+            allows_source(o, q)) {
             q->dead_letter_queue = o;
             q->has_lost_destination = false;
         }
