@@ -49,7 +49,8 @@ static struct name
 name_of(struct slice name)
 {
     struct name result = {};
-    memcpy(result.text, name.data, min_u64(name.size, STORED_NAME_BYTES));
+    if (name.size > 0)
+        memcpy(result.text, name.data, min_u64(name.size, STORED_NAME_BYTES));
     return result;
 }
 
