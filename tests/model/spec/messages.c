@@ -512,13 +512,15 @@ has_failed_request(const struct copy *c)
            (model.result->status != RESULT_DONE || line_has(model.line, "ack"));
 }
 
-/* Returns true if the current line's transaction had the message's ack, and its send was refused. */
+/* Returns true if the current line's transaction had the message's ack, and its target may have been
+ * full or unavailable. */
 static bool
 may_await_target(const struct copy *c)
 {
     const struct line *l = model.line;
     return l->by == BY_AMQP10 && l->client == c->holder && line_has(l, "transaction") &&
            !line_has(l, "rollback") && line_number(l, "ack", 0) == SERIAL(c) &&
+           has_permission(object_named(l->words[1]), MAY_PUBLISH) &&
            script_message((unsigned)line_number(l, "first", 0))->result == PUBLISH_REJECTED;
 }
 
