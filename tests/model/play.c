@@ -146,6 +146,7 @@ judge(const struct line *l, const struct result *r, uint64_t begun_ms)
     judge_held(earlier, held_count);
     held_count = 0;
     model_end_line(world_now_ms());
+    model.result = &DONE; /* The generator asks the model too, when *r no longer exists. */
 }
 
 /* Judges what has happened without a request. */
