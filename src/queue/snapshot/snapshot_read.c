@@ -481,6 +481,9 @@ load_delivery(struct snapshot_loader *l, struct reader *r)
     snapshot_delivery_get(r, m);
     if (m->delivery.lease > 0 && m->queue->bin == NULL)
         handle_index_add(l->state, m);
+    /* Only these details show that a dead letter or a copy does not own its job id. */
+    if (m->awaits_withdrawn && withdrawn_predecessor(m) == NULL)
+        waiting_set_awaits_withdrawn(m, false);
     l->objects_digest += digest_message(m) - without;
     bool is_valid = reader_done(r) && message_was_delivered(m);
     return is_valid ? ST_OK : ST_CORRUPT;
