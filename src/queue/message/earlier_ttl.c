@@ -169,11 +169,13 @@ min_entered_ms(const struct backlog_segment *g)
 }
 
 /* The wait of a message that was requeued began before its ready time. The front's ready time is
- * only a lower bound, so the first message may belong to any period of the segment. */
+ * only a lower bound, so the first message may belong to any period of the segment. A dead letter
+ * can keep a retention period that began before it entered q. */
 uint64_t
 earlier_ttl_front_end_ms(const struct queue *q, const struct backlog_segment *g)
 {
-    const struct ttl_range range = range_of(q, min_entered_ms(g), g->max_retained_ms);
+    const struct ttl_range range =
+        range_of(q, min_entered_ms(g), max_u64(g->max_retained_ms, g->last_ready_ms));
     return end_of(min_u64(g->front.ready_ms, g->min_retained_ms), range.min_ms);
 }
 
