@@ -6,7 +6,6 @@
 #include "broker/backlog/scan.h"
 #include "broker/core/dead_letters.h"
 #include "broker/core/internal.h"
-#include "queue/message/keys.h"
 #include "queue/message/message_history.h"
 #include "queue/senders.h"
 #include "queue/snapshot/digest.h"
@@ -85,10 +84,9 @@ as_of_includes(const struct as_of *as_of, const struct message *m, bool includes
         return false;
     if (m->state == MESSAGE_DEAD || m->queue->number != as_of->queue)
         return true;
-    /* A durability-0 message has no history. If it returns without a new order number, only its
-     * ready time shows that. */
-    if (m->fields.durability == 0 && m->state == MESSAGE_WAITING && m->deliveries > 0 &&
-        m->ready_ms >= as_of->before_ms && keys_keep_order(m->queue))
+    /* A durability-0 message has no history, and can return without a new order number. While it
+     * waits, dead_ms has the time of its last return (message_requeue()). */
+    if (m->fields.durability == 0 && m->state == MESSAGE_WAITING && m->dead_ms >= as_of->before_ms)
         return false;
     return m->order < as_of->order ||
            (includes_lag && m->fields.durability > 0 && as_of->lag_count < AS_OF_LAGS_MAX);

@@ -271,6 +271,9 @@ message_requeue(struct state *s, struct message *m, struct requeue *how)
         ready_ms = m->ready_ms;
     uint64_t order = is_in_place || keys_keep_order(m->queue) ? m->order : how->order++;
     struct message_position position = message_waiting_position(m, order, ready_ms);
+    /* Without a history, as_of_includes() needs the time of the return here. */
+    if (m->fields.durability == 0)
+        position.since = how->now_ms;
     /* As in RabbitMQ, a quorum queue redelivers a message before all others. */
     if (counts && order == m->order && waiting_has_quorum_order(m->queue) &&
         !waiting_requeues_at_back(m->queue) && !keys_keep_order(m->queue))
