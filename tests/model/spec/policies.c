@@ -223,6 +223,7 @@ policies_declare(struct object *o, const struct line *l)
     }
     o->effective = o->declared;
     policies_follow(o);
+    o->earlier_ttl_count = 0; /* No message has entered the queue before its creation. */
 }
 
 void
