@@ -53,6 +53,7 @@ struct model_segment {
     uint8_t refused;   /* One bit for each node whose full disk has refused a write to the file. */
     bool was_excused;  /* True if `excused` has ever been set. */
     uint8_t missed;    /* One bit for each node that has had to fetch it after a snapshot. */
+    uint8_t unawaited; /* Those of them for whose fetch a demotion has not waited. */
     /* Each node's file, or NULL. Valid only within checker_segments.c. */
     struct memfile *files[SIM_NODES_MAX + 1];
 };
@@ -144,6 +145,10 @@ bool segments_may_lose(struct sim *s, const struct sim_node *n);
 /* Returns false if no other member than n has some message. Otherwise counts the copies that those
  * members lack as lost by a fault, because n is about to be removed without waiting for them. */
 bool segments_give_up(struct sim *s, const struct sim_node *n);
+
+/* Records that a disconnected voter is being demoted. That step waits for only one voter with all
+ * segments (rule DEMOTE), while others may still be fetching what they have missed. */
+void segments_skip_fetches(struct sim *s);
 
 /* Returns true if some member has a corrupt file that it may not have noticed. */
 bool segments_are_corrupt(struct sim *s);

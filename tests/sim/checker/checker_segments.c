@@ -14,7 +14,8 @@
  *
  *   majority-copy   A majority has a copy of each paged-out message. A node that is new,
  *                   or that has lost data in an injected fault, counts until it has
- *                   fetched the segment.
+ *                   fetched the segment. So does a node that was still fetching it when a
+ *                   disconnected voter was demoted, provided that a member has the message.
  *   keeps-copy      A node never gives up its copy (invariant P5).
  *   last-copy       A node is not removed with the only copy (tests/sim/client/operator.c).
  *   synced-removal  An entry that empties or drops a segment is synced (invariant P6).
@@ -302,6 +303,7 @@ update_node(struct sim *s, struct model_segment *g, const struct sim_node *n, bo
     if ((is_complete && holds_all) || !n->is_member) {
         g->excused &= (uint8_t)~bit;
         g->corrupted &= (uint8_t)~bit;
+        g->unawaited &= (uint8_t)~bit;
     }
     g->was_excused = g->was_excused || g->excused != 0;
 }
@@ -319,13 +321,14 @@ static void
 check_majority(struct sim *s, const struct model_segment *g, uint32_t number)
 {
     const struct model_message *m = &g->messages[number];
+    const uint8_t counted = m->holders | g->excused | (m->holders != 0 ? g->unawaited : 0);
     uint32_t members = 0;
     uint32_t copies = 0;
     for (uint32_t i = 1; i <= s->node_count; i++) {
         const struct sim_node *n = &s->nodes[i];
         members += n->is_member;
-        copies += n->is_member && (((m->holders | g->excused) & bit_of(n)) != 0 ||
-                                   has_taken_out(s, m, n) || has_written_copy(m, n));
+        copies += n->is_member &&
+                  ((counted & bit_of(n)) != 0 || has_taken_out(s, m, n) || has_written_copy(m, n));
     }
     /* The node that is being added or removed may not be a voter. */
     if (!sim_operator_is_idle(s))
@@ -398,6 +401,13 @@ segments_give_up(struct sim *s, const struct sim_node *n)
                 g->excused |= others & (uint8_t)~m->holders;
     }
     return true;
+}
+
+void
+segments_skip_fetches(struct sim *s)
+{
+    LIST_FOREACH (node, &s->segments->needed)
+        needed_segment(node)->unawaited |= needed_segment(node)->missed;
 }
 
 bool

@@ -245,16 +245,22 @@ finish(struct sim *s)
     done(s->operator);
 }
 
+static bool
+is_disconnected(const struct rlog_status *leader, uint32_t node)
+{
+    for (const struct rlog_peer_status *p = leader->peers; p < leader->peers + leader->peer_count;
+         p++)
+        if (p->id == node && p->is_connected)
+            return false;
+    return true;
+}
+
 /* The leader removes a disconnected node as soon as one other member has all backlog files. It cannot
  * know of a corruption that this member has not noticed, so the operator then waits. */
 static bool
 may_give_up_files(struct sim *s, const struct rlog_status *leader, uint32_t node)
 {
-    for (const struct rlog_peer_status *p = leader->peers; p < leader->peers + leader->peer_count;
-         p++)
-        if (p->id == node && p->is_connected)
-            return true;
-    if (segments_give_up(s, &s->nodes[node]))
+    if (!is_disconnected(leader, node) || segments_give_up(s, &s->nodes[node]))
         return true;
     if (!segments_are_corrupt(s))
         sim_violation(s, "last-copy: node %u is removed with the only copy of a message", node);
@@ -289,6 +295,9 @@ advance(struct sim *s)
     change.is_needed = storage_find_change_lack(leader->replica, &change).node != 0;
     uint64_t index = rlog_newest_members(r, &now);
     enum rlog_change_state state = rlog_change_next(&log, &now, index, &change, &next);
+    if (state == RLOG_CHANGE_STEP && w->role == RLOG_TARGET_STANDBY &&
+        is_disconnected(&log, w->node))
+        segments_skip_fetches(s);
     if (state == RLOG_CHANGE_DONE)
         finish(s);
     else if (state == RLOG_CHANGE_STEP && (!is_removal || may_give_up_files(s, &log, w->node)))
