@@ -48,8 +48,9 @@ static bool
 row_confirms(const struct json_node *row)
 {
     const bool may_have_leader =
-        json_tree_get(row, "leader")->type == JSON_STRING &&
-        2 * json_tree_get(row, "online")->count > json_tree_get(row, "members")->count;
+        !json_tree_has(row, "members") || /* Holdfast's own management API omits them. */
+        (json_tree_get(row, "leader")->type == JSON_STRING &&
+         2 * json_tree_get(row, "online")->count > json_tree_get(row, "members")->count);
     return may_have_leader &&
            (has_text(row, "state", "live") ||
             (has_text(row, "state", "running") && has_text(row, "messages", "0")));
