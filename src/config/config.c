@@ -283,7 +283,7 @@ set_secret_file(struct reading *r, const struct key *file_key, const char *path)
     (void)snprintf(origin, sizeof origin, "%s: %s", file_key->name, secret_shown_path(path));
     *text_field(r->config, file_key) = mem_copy_text(path);
     enum status st = text_file_read(path, 4096, &text);
-    r->lacks_file |= st == ST_IO;
+    r->lacks_file |= st == ST_IO && r->what[0] == '\0';
     bool is_valid = st == ST_OK
                         ? set_secret(r, file_key - 1, origin, trim((char *)text.data), false)
                         : fail(r, "%s: %s", origin, text_file_error(st));
@@ -622,6 +622,7 @@ read_file(struct reading *r, const char *path, char *error, size_t error_size)
     const char *cut = find_truncated_line(r->rest, &line);
     int bad_line = cut != NULL ? 0 : ini_parse_stream(next_line, r, line_cb, r);
     bytes_fini(&text);
+    r->lacks_file &= r->bad_line == bad_line; /* Only the first error is reported. */
     if (cut != NULL)
         (void)snprintf(error, error_size, "%s:%u: %s", path, line, cut);
     else if (bad_line != 0)
